@@ -18,9 +18,9 @@ import {
   isStop,
   type RunFilter,
 } from "../job/list/types.ts";
-import { isRun } from "../job/saved.ts";
+import { isRun, readSaved } from "../job/saved.ts";
 import { shownId, storedId } from "../names.ts";
-import { Cancellation } from "../workflow/cancellation.ts";
+import { Cancellation, progressOf } from "../workflow/cancellation.ts";
 import { cancelJob } from "../workflow/control.ts";
 import { actOnRuns } from "../workflow/list/bulk_actions.ts";
 import type { PageRequest } from "../workflow/list/list.ts";
@@ -29,6 +29,7 @@ import { able, JOB_STATES } from "./queue_control.ts";
 import { STOP_STATE, stopPage } from "./stop.ts";
 
 const SHARES_ID = "a job of another key has the same id";
+const HAS_CANCEL = "it was cancelled before";
 
 const CURSOR_HELP = "the cursor of an earlier page";
 /**
@@ -115,7 +116,8 @@ async function searchPage(search: Search, page: PageRequest): Promise<BulkPage> 
   const ofGroups = action === "cancel" && step === 0 ? await cancelWhenDone(target, searched, filter) : 0;
   const { changed, refused } = await actOnFirst(search, target, state, limit, diedBy);
   const found = changed + refused.length;
-  const hasMore = found === limit && found > refused.filter(({ reason }) => reason === SHARES_ID).length;
+  const staying = refused.filter(({ reason }) => reason === SHARES_ID || reason === HAS_CANCEL).length;
+  const hasMore = found === limit && found > staying;
   const next = hasMore ? step : step + 1;
   const cursor = next < states.length ? cursorAt(index, next, diedBy) : cursorAt(index + 1);
   return { changed: changed + ofGroups, refused, ...cursor };
@@ -164,11 +166,13 @@ async function actOnFirst(
   return { changed: jobs.length - refused.length, refused };
 }
 
-/** The last job of a group has a place in the list, but no entry yet. */
+/**
+ * The last job of a group has a place in the list, but no entry yet. A run without a place gets one when it
+ * has run for a second, waits or ends.
+ */
 function isListed({ isWorkflow }: ControlTarget, job: PeekedJob): boolean {
-  return (
-    isRun(job) || (isWorkflow !== false && LISTED_HEADER in job.headers && !(AFTER_HEADER in job.headers))
-  );
+  if (isRun(job) && (job.state === "dead" || readSaved(job.saved).listing !== undefined)) return true;
+  return isWorkflow !== false && LISTED_HEADER in job.headers && !(AFTER_HEADER in job.headers);
 }
 
 /** Returns no states if only runs can match. */
@@ -192,19 +196,24 @@ async function lastDeath(target: ControlTarget): Promise<number> {
 async function change(
   { action, cancellation }: Search,
   target: ControlTarget,
-  { id, key, state, headers }: PeekedJob,
+  peeked: PeekedJob,
 ): Promise<string | undefined> {
+  const { id, key, state, headers } = peeked;
   const isDead = state === "dead";
-  // Only these can share an id with a job that the broker would take first.
+  // These can share an id with a job that the broker would take first. And a run may have its cancel.
   const first =
-    (isDead || UNIQUE_HEADER in headers) &&
+    (isDead || UNIQUE_HEADER in headers || isRun(peeked)) &&
     (await able(target, "find").find(id, isDead ? [state] : undefined));
   if (first && first.key !== key) return SHARES_ID;
   if (action === "delete")
     return (await able(target, "deleteDead").deleteDead(id)) ? undefined : "it is gone";
   if (isDead)
     return (await able(target, "redrive").redrive({ ids: [id], limit: 1 })) > 0 ? undefined : "it is gone";
-  if (target.isWorkflow ?? RUN_HEADER in headers) {
+  if (isRun(peeked) || (target.isWorkflow ?? RUN_HEADER in headers)) {
+    if (first && (await progressOf(target.queue, first)).isCancelled) {
+      cancellation.mayGoOn = true;
+      return HAS_CANCEL;
+    }
     // No step begins after this. So a run that still has no journal can be deleted like a plain job.
     await cancelJob(target, shownId(id), cancellation);
     const job = await able(target, "find").find(id);
