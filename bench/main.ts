@@ -5,7 +5,7 @@
  */
 import { cpus } from "node:os";
 import { BENCHES } from "./benches/all.ts";
-import type { Bench, Context, Size } from "./support/bench.ts";
+import type { Bench, Context, EdgeChoice, Size } from "./support/bench.ts";
 import { help, readCommandLine } from "./support/options.ts";
 import { installPeers } from "./support/peers.ts";
 import { jsonLine, TABLE_HEAD, tableLine } from "./support/table.ts";
@@ -21,9 +21,10 @@ function progress(text: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${text.slice(0, 100)}`);
 }
 
-async function runBench(bench: Bench, size: Size, json: boolean): Promise<void> {
+async function runBench(bench: Bench, size: Size, json: boolean, choice?: EdgeChoice): Promise<void> {
   const notes: string[] = [];
   const context: Context = {
+    ...choice,
     size,
     rounds: ROUNDS[size],
     pick: (full, quick, tiny) => (size === "full" ? full : size === "quick" ? quick : tiny),
@@ -66,7 +67,7 @@ try {
   );
   for (const name of line.names) {
     const bench = BENCHES.find((one) => one.name === name) as Bench;
-    await runBench(bench, line.size, line.json);
+    await runBench(bench, line.size, line.json, line.choice);
   }
   process.exit(0);
 } catch (error) {

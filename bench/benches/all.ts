@@ -11,6 +11,7 @@ import { cold } from "./cold.ts";
 import { core } from "./core.ts";
 import { cost } from "./cost.ts";
 import { depth } from "./depth.ts";
+import { edge } from "./edge.ts";
 import { endurance } from "./endurance.ts";
 import { fleet } from "./fleet.ts";
 import { growth } from "./growth.ts";
@@ -29,6 +30,7 @@ import { steps } from "./steps.ts";
 import { tcp } from "./tcp.ts";
 
 export const BENCHES: readonly Bench[] = [
+  edge,
   rule,
   requests,
   cost,

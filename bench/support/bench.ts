@@ -29,7 +29,15 @@ export interface Row {
   readonly bar?: Bar;
 }
 
-export interface Context {
+/** The options that only the bench `edge` takes. */
+export interface EdgeChoice {
+  /** Matches the names of the cases to run. Default: all. */
+  readonly cases?: RegExp;
+  /** The root of another checkout of Eddy, which is measured too. */
+  readonly checkout?: string;
+}
+
+export interface Context extends EdgeChoice {
   readonly size: Size;
   /** How often each contender runs. Its figure is the median. */
   readonly rounds: number;

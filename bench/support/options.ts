@@ -3,14 +3,21 @@
  *
  * @module
  */
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { didYouMean } from "../../src/util/validate.ts";
-import type { Size } from "./bench.ts";
+import type { EdgeChoice, Size } from "./bench.ts";
 
 export type CommandLine =
   | { readonly kind: "help" }
   | { readonly kind: "wrong"; readonly message: string }
-  | { readonly kind: "run"; readonly names: readonly string[]; readonly json: boolean; readonly size: Size };
+  | {
+      readonly kind: "run";
+      readonly names: readonly string[];
+      readonly json: boolean;
+      readonly size: Size;
+      readonly choice?: EdgeChoice;
+    };
 
 export function help(benches: readonly { readonly name: string; readonly title: string }[]): string {
   const width = Math.max(...benches.map(({ name }) => name.length));
@@ -27,13 +34,19 @@ Without a NAME, all benches run in turn.
   --tiny   run a few jobs, only to check that the benches work
   --help   print this help
 
+Only for the bench edge:
+
+  --case PATTERN  run only the cases whose names match, such as "NATS.*1 job"
+  --against DIR   also measure the source of another checkout
+
 The first run installs the other queues into bench/node_modules. Figures depend on the machine.
 `;
 }
 
 /** Parses the arguments. Never throws. */
 export function readCommandLine(args: readonly string[], known: readonly string[]): CommandLine {
-  let parsed: { values: Record<string, boolean | undefined>; positionals: string[] };
+  let parsed: { values: Record<string, boolean | string | undefined>; positionals: string[] };
+  let choice: EdgeChoice;
   try {
     parsed = parseArgs({
       args: [...args],
@@ -42,9 +55,16 @@ export function readCommandLine(args: readonly string[], known: readonly string[
         json: { type: "boolean" },
         quick: { type: "boolean" },
         tiny: { type: "boolean" },
+        case: { type: "string" },
+        against: { type: "string" },
         help: { type: "boolean", short: "h" },
       },
     });
+    const { case: pattern, against } = parsed.values;
+    choice = {
+      ...(typeof pattern === "string" && { cases: new RegExp(pattern, "i") }),
+      ...(typeof against === "string" && { checkout: resolve(against) }),
+    };
   } catch (error) {
     return { kind: "wrong", message: `${(error as Error).message}. See --help` };
   }
@@ -58,11 +78,15 @@ export function readCommandLine(args: readonly string[], known: readonly string[
       };
     }
   }
+  const hasChoice = Object.keys(choice).length > 0;
+  if (hasChoice && positionals.join() !== "edge")
+    return { kind: "wrong", message: "Only the bench edge takes --case and --against. See --help" };
   const size = values.tiny === true ? "tiny" : values.quick === true ? "quick" : "full";
   return {
     kind: "run",
     names: positionals.length === 0 ? known : [...new Set(positionals)],
     json: values.json === true,
     size,
+    ...(hasChoice && { choice }),
   };
 }

@@ -1,0 +1,55 @@
+/**
+ * Bundles a Worker with wrangler's settings for esbuild, and with Eddy's source from any checkout.
+ *
+ * @module
+ */
+import { resolve } from "node:path";
+import { build, type Plugin } from "esbuild";
+
+/** The package's Lua has no comments. See `tools/strip_script_comments.ts`. */
+const WITHOUT_LUA_COMMENTS: Plugin = {
+  name: "without Lua comments",
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /adapters\/redis\/scripts\// }, async ({ path }) => ({
+      contents: (await Bun.file(path).text()).replace(/^ *--(?: .*)?\n/gm, ""),
+      loader: "ts",
+    })),
+};
+
+/** Returns the module behind `eddy/app`. Before 0.6.0, there was none with NATS. */
+export function appOf(checkout: string, hasNats: boolean): string {
+  return resolve(checkout, `runtimes/app/${hasNats ? "workers_nats" : "workers"}.ts`);
+}
+
+/**
+ * @param entry a file in `workers/`.
+ * @param checkout the root of Eddy's source.
+ */
+export async function bundle(
+  entry: string,
+  checkout: string,
+  hasNats: boolean,
+  outfile: string,
+): Promise<void> {
+  await build({
+    entryPoints: [resolve(import.meta.dir, "workers", entry)],
+    outfile,
+    bundle: true,
+    minify: true,
+    keepNames: true,
+    format: "esm",
+    target: "es2024",
+    conditions: ["workerd", "worker", "browser"],
+    external: ["cloudflare:*", "node:*", "crypto"],
+    // With `nodejs_compat`, wrangler lets nats.ws require Node's module.
+    banner: { js: hasNats ? 'import nodeCrypto from "node:crypto"; const require = () => nodeCrypto;' : "" },
+    alias: {
+      "eddy/app": appOf(checkout, hasNats),
+      "eddy/workers": resolve(checkout, "runtimes/app/workers_mod.ts"),
+      "eddy/adapters/nats": resolve(checkout, "adapters/nats/mod.ts"),
+      "eddy/adapters/redis": resolve(checkout, "adapters/redis/mod.ts"),
+    },
+    plugins: [WITHOUT_LUA_COMMENTS],
+    logLevel: "error",
+  });
+}

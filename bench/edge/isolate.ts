@@ -1,0 +1,84 @@
+/**
+ * A workerd process with one Worker. Miniflare would add Workers of its own, whose CPU time would count too.
+ *
+ * @module
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, resolve } from "node:path";
+import type { Readable } from "node:stream";
+import { sleep } from "../support/here.ts";
+
+const WORKERD = resolve(import.meta.dir, "../../node_modules/.bin/workerd");
+/** The process counts as idle when it has used no CPU time for this long. */
+const IDLE_MS = 20;
+
+export interface IsolateOptions {
+  /** The path of the bundle. */
+  readonly script: string;
+  readonly flags: readonly string[];
+  readonly variables: Readonly<Record<string, string>>;
+}
+
+function configOf({ script, flags, variables }: IsolateOptions): string {
+  const bindings = Object.entries(variables).map(
+    ([name, text]) => `(name = "${name}", text = ${JSON.stringify(text)})`,
+  );
+  return `using Workerd = import "/workerd/workerd.capnp";
+    const config :Workerd.Config = (
+      services = [
+        (name = "main", worker = (
+          modules = [(name = "main.js", esModule = embed "${basename(script)}")],
+          compatibilityDate = "2026-04-01",
+          compatibilityFlags = ${JSON.stringify(flags)},
+          bindings = [${bindings.join(", ")}])),
+        (name = "internet", network = (allow = ["local"]))],
+      sockets = [(name = "http", address = "127.0.0.1:0", http = (), service = "main")]);`;
+}
+
+export class Isolate implements AsyncDisposable {
+  readonly #process: ChildProcess;
+  readonly #port: number;
+
+  private constructor(process: ChildProcess, port: number) {
+    this.#process = process;
+    this.#port = port;
+  }
+
+  /** Resolves when the Worker's global scope has run. */
+  static async start(options: IsolateOptions): Promise<Isolate> {
+    const config = `${options.script}.capnp`;
+    writeFileSync(config, configOf(options));
+    const child = spawn(WORKERD, ["serve", config, "--control-fd=1"], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    const [line] = await Promise.race([once(child.stdout as Readable, "data"), once(child, "exit")]);
+    if (child.exitCode !== null) throw new Error(`workerd exited with ${child.exitCode}`);
+    return new Isolate(child, JSON.parse(String(line)).port);
+  }
+
+  /** Sends a request, and returns the JSON of its response. */
+  async call<T>(path: string): Promise<T> {
+    const response = await fetch(`http://127.0.0.1:${this.#port}${path}`);
+    const text = await response.text();
+    if (!response.ok) throw new Error(`${path} answered ${response.status}: ${text.slice(0, 500)}`);
+    return JSON.parse(text) as T;
+  }
+
+  /** Waits until the process is idle. Returns the CPU time of all its threads so far, in milliseconds. */
+  async cpuMs(): Promise<number> {
+    const tasks = `/proc/${this.#process.pid}/task`;
+    for (let before = -1; ; await sleep(IDLE_MS)) {
+      let ns = 0;
+      for (const task of readdirSync(tasks))
+        ns += Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, "utf8"), 10);
+      if (ns === before) return ns / 1e6;
+      before = ns;
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#process.kill("SIGKILL")) await once(this.#process, "exit");
+  }
+}
