@@ -1,9 +1,9 @@
 /**
  * Sends scripts and commands to Redis through `@upstash/redis`.
  *
- * The library builds the commands, and sends a script's text when Redis does not know its digest. The HTTP
- * requests are ours: the library's own follow redirects, are resent without being counted, and put the whole
- * command into error messages.
+ * The library builds the commands and reads their replies. The HTTP requests are ours: the library's own
+ * follow redirects, are resent without being counted, and put the whole command into error messages. So are
+ * the scripts' digests, which the library would compute again for each broker.
  *
  * @module
  */
@@ -37,17 +37,19 @@ interface Post {
  */
 const STALLED_SHARE = 0.8;
 
-type Script = ReturnType<Redis["createScript"]>;
+/** Holds texts and no promises, because the invocations of a Worker must not wait for each other. */
+const digests = new Map<string, string>();
+
+async function computeDigest(script: string): Promise<string> {
+  const bytes = new Uint8Array(await crypto.subtle.digest("SHA-1", new TextEncoder().encode(script)));
+  const digest = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  digests.set(script, digest);
+  return digest;
+}
 
 /** Returns the library's client, but the text `"123"` in a reply stays a text. */
 function plainRedis(Library: typeof Redis, requester: Requester): Redis {
-  class PlainRedis extends Library {
-    constructor() {
-      super(requester);
-      this.opts = { automaticDeserialization: false };
-    }
-  }
-  return new PlainRedis();
+  return Object.assign(new Library(requester), { opts: { automaticDeserialization: false } });
 }
 
 export class HttpClient implements RedisClient {
@@ -57,30 +59,30 @@ export class HttpClient implements RedisClient {
   readonly timeoutMs: number;
   readonly #options: HttpClientOptions;
   readonly #pool: HttpPool;
-  readonly #redis: Redis;
-  readonly #scripts = new Map<string, Script>();
+  #redis: Redis | undefined;
 
   constructor(options: HttpClientOptions) {
     this.origin = new URL(options.url).origin;
     this.timeoutMs = options.timeoutMs;
     this.#options = options;
     this.#pool = poolOf(this.origin);
-    this.#redis = plainRedis(options.Redis, { request: (request) => this.#request(request) });
   }
 
   /**
-   * Runs a Lua script.
+   * Runs a Lua script. Sends its text only if Redis does not know its digest.
    *
    * @param verb the broker's verb, for the error.
    * @throws {BrokerError}
    */
   async run(verb: string, text: string, keys: string[], args: string[]): Promise<unknown> {
-    let script = this.#scripts.get(text);
-    if (script === undefined) {
-      script = this.#redis.createScript(text);
-      this.#scripts.set(text, script);
-    }
-    return await this.#replyTo(verb, script.exec(keys, args));
+    this.#redis ??= plainRedis(this.#options.Redis, { request: (request) => this.#request(request) });
+    const redis = this.#redis;
+    const digest = digests.get(text) ?? (await computeDigest(text));
+    const reply = redis.evalsha(digest, keys, args).catch((error: Error) => {
+      if (!/noscript/i.test(error.message)) throw error;
+      return redis.eval(text, keys, args);
+    });
+    return await this.#replyTo(verb, reply);
   }
 
   /**

@@ -1,7 +1,7 @@
 // needs: nothing
 /** Tests that requests look like those of Upstash's own client, so any server for that client works. */
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { Redis as Library } from "@upstash/redis";
 import { Redis } from "@upstash/redis/cloudflare";
 import { HttpClient } from "../../../adapters/redis/http_client.ts";
@@ -67,6 +67,14 @@ test("a script, by its digest and then by its text", async () => {
   const ours = await sentBy((url) => own(url).run("claim", SCRIPT, KEYS, ARGS));
   expect(ours.sent.map(({ body }) => body[0])).toEqual(["EVALSHA", "EVAL"]);
   expect(ours).toEqual(theirs);
+});
+
+test("a script's digest is computed once for all clients", async () => {
+  const digest = spyOn(crypto.subtle, "digest");
+  const send = () => sentBy((url) => own(url).run("claim", "return 2", KEYS, ARGS));
+  expect(await send()).toEqual(await send());
+  expect(digest).toHaveBeenCalledTimes(1);
+  digest.mockRestore();
 });
 
 test("a command", async () => {

@@ -403,8 +403,8 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "redis-plain-replies",
     loses: "the library leaves texts in replies as they are",
     file: "adapters/redis/http_client.ts",
-    search: "this.opts = { automaticDeserialization: false };",
-    replace: "this.opts = {};",
+    search: "{ opts: { automaticDeserialization: false } }",
+    replace: "{ opts: {} }",
     tests: ["tests/brokers/redis/user_client.test.ts"],
   },
   {
