@@ -35,7 +35,7 @@ export async function connectNats(
       random: () => platform.random(),
     });
   } catch (error) {
-    // Name the variable at fault, which the adapter cannot. These checks are slow, so only a failure runs them.
+    // Name the variable at fault, which the adapter cannot.
     if (nkeySeed !== undefined && !isUserSeed(nkeySeed)) {
       throw new InvalidOptionError(
         "Invalid EDDY_BROKER_NKEY_SEED: expected the seed of a user's nkey, which begins with SU",

@@ -9,7 +9,6 @@ export type NatsLibrary = Pick<
   typeof natsWs,
   | "AckPolicy"
   | "connect"
-  | "credsAuthenticator"
   | "DiscardPolicy"
   | "MsgHdrsImpl"
   | "nkeyAuthenticator"

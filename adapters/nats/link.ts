@@ -210,14 +210,14 @@ export class NatsLink {
         this.dials += 1;
         attempt = { url: tidyUrl(address) };
         try {
-          attempt.socket = new SteadySocket(openWebSocket(attempt.url));
+          attempt.socket = new SteadySocket(openWebSocket(attempt.url), login?.prepare);
         } catch (error) {
           if (error instanceof InvalidOptionError) attempt.refusal = error.message;
           throw error;
         }
         return { socket: attempt.socket, encrypted: address.startsWith("wss:") };
       },
-      ...(login === undefined ? {} : { authenticator: login }),
+      ...(login === undefined ? {} : { authenticator: login.authenticator }),
     };
     try {
       const nc = await nats.connect(options);

@@ -9,6 +9,7 @@ import type { Authenticator } from "nats.ws";
 import * as v from "valibot";
 import { textThat } from "../kit/options.ts";
 import { nats } from "./library.ts";
+import { type NkeySignature, signNonce } from "./nkey_signature.ts";
 
 /** One of these logins, or none if the server needs none. */
 export interface LoginOptions {
@@ -51,34 +52,57 @@ export function hasAtMostOneLogin({ token, user, password, nkeySeed, credentials
   return logins.length <= 1 && (user === undefined) === (password === undefined);
 }
 
-/** Returns the login from checked options, or undefined if there is none. */
-export function readLogin(options: LoginOptions): Authenticator | undefined {
-  const { token, user, password, nkeySeed, credentials } = options;
-  if (token !== undefined) return nats.tokenAuthenticator(token);
-  if (user !== undefined) return nats.usernamePasswordAuthenticator(user, password ?? "");
-  if (nkeySeed !== undefined) return nats.nkeyAuthenticator(bytesOf(nkeySeed));
-  return credentials === undefined ? undefined : credentialsLogin(credentials);
+export interface Login {
+  readonly authenticator: Authenticator;
+  /** Call with the server's first message, and wait before the library reads it. Never rejects. */
+  readonly prepare?: (info: ArrayBuffer) => Promise<void>;
 }
 
-function credentialsLogin(text: string): Authenticator {
-  // The library expects a plain line end after each line, also after the last one.
-  return nats.credsAuthenticator(bytesOf(`${text.replaceAll("\r", "")}\n`));
+/** Returns the login from checked options, or undefined if there is none. */
+export function readLogin(options: LoginOptions): Login | undefined {
+  const { token, user, password, nkeySeed, credentials } = options;
+  if (token !== undefined) return { authenticator: nats.tokenAuthenticator(token) };
+  if (user !== undefined) return { authenticator: nats.usernamePasswordAuthenticator(user, password ?? "") };
+  if (nkeySeed !== undefined) return signingLogin(nkeySeed);
+  return credentials === undefined ? undefined : readCredentials(credentials);
 }
+
+/** A line between two lines that begin and end with dashes. */
+const CREDENTIALS_BLOCK = /---.*---\n(.+)\n\s*---.*---$/gm;
 
 /** Returns the login from the text of a credentials file, or undefined if it has no JWT and seed. */
-export function readCredentials(text: string): Authenticator | undefined {
-  const login = credentialsLogin(text);
-  try {
-    login("any text to sign");
-    return login;
-  } catch {
-    return undefined;
-  }
+export function readCredentials(text: string): Login | undefined {
+  const blocks = text.replaceAll("\r", "").matchAll(CREDENTIALS_BLOCK);
+  const [jwt, seed] = Array.from(blocks, ([, line]) => line?.trim());
+  return jwt && seed && isUserSeed(seed) ? signingLogin(seed, jwt) : undefined;
+}
+
+/**
+ * Returns a login that signs the server's nonce. The library wants the signature synchronously, so `prepare`
+ * makes it beforehand. If that fails, the library signs, which takes much longer.
+ */
+function signingLogin(seed: string, jwt?: string): Login {
+  const byLibrary = nats.nkeyAuthenticator(bytesOf(seed));
+  let prepared: { readonly nonce: string; readonly signature: NkeySignature } | undefined;
+  return {
+    async prepare(info) {
+      try {
+        const nonce = /"nonce":"([\w-]+)"/.exec(new TextDecoder().decode(info))?.[1];
+        if (nonce !== undefined) prepared = { nonce, signature: await signNonce(seed, nonce) };
+      } catch {
+        // The runtime has no Ed25519, or the message is not binary.
+      }
+    },
+    authenticator: (nonce) => ({
+      ...(prepared && prepared.nonce === nonce ? prepared.signature : byLibrary(nonce)),
+      ...(jwt !== undefined && { jwt }),
+    }),
+  };
 }
 
 /** True if the text is a user's seed with the right checksum. */
 export function isUserSeed(text: string): boolean {
-  if (!text.startsWith("SU")) return false;
+  if (!/^SU[A-Z2-7]{56}$/.test(text)) return false;
   try {
     nats.nkeys.fromSeed(bytesOf(text));
     return true;

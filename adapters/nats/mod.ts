@@ -83,7 +83,6 @@
 import {
   AckPolicy,
   connect,
-  credsAuthenticator,
   DiscardPolicy,
   MsgHdrsImpl,
   nkeyAuthenticator,
@@ -120,7 +119,6 @@ export class NatsBroker extends BaseNatsBroker {
       {
         AckPolicy,
         connect,
-        credsAuthenticator,
         DiscardPolicy,
         MsgHdrsImpl,
         nkeyAuthenticator,

@@ -4,11 +4,10 @@
  * @module
  */
 
-import type { Authenticator } from "nats.ws";
 import * as v from "valibot";
 import { callable, flag, isRecord, milliseconds, oneOf, options, whole } from "../kit/core.ts";
 import { checkOptions, sourcesByQueue, textLike, warnOnConsole } from "../kit/options.ts";
-import { hasAtMostOneLogin, LOGIN_SCHEMAS, type LoginOptions, readLogin } from "./login.ts";
+import { hasAtMostOneLogin, LOGIN_SCHEMAS, type Login, type LoginOptions, readLogin } from "./login.ts";
 
 /** An existing stream and consumer that provide jobs for a queue. */
 export interface NatsSource {
@@ -86,7 +85,7 @@ export interface NatsBrokerOptions extends LoginOptions {
 export interface ResolvedNatsOptions {
   readonly urls: readonly string[];
   /** The login. Undefined if there is none. */
-  readonly login: Authenticator | undefined;
+  readonly login: Login | undefined;
   readonly prefix: string;
   readonly storage: "file" | "memory";
   readonly replicas: number;

@@ -13,6 +13,8 @@ interface CloseNotice {
 export class SteadySocket {
   readonly #socket: WebSocket;
   #over = false;
+  /** Set while the login is prepared. The socket's events wait for that, in their order. */
+  #preparing: Promise<void> | undefined;
   /** True if it was opened. */
   opened = false;
   /** The runtime's text about a failure, or empty. It may contain secrets, so it must not be shown. */
@@ -24,29 +26,35 @@ export class SteadySocket {
   onclose: ((event: CloseNotice) => void) | null = null;
   onerror: ((event: { readonly message: string; readonly error: unknown }) => void) | null = null;
 
-  constructor(socket: WebSocket) {
+  /** @param prepare gets the first message before nats.ws does. It must not reject. */
+  constructor(socket: WebSocket, prepare?: (first: ArrayBuffer) => Promise<void>) {
     this.#socket = socket;
     socket.binaryType = "arraybuffer";
     socket.onopen = () => {
       this.opened = true;
       if (!this.#over) this.onopen?.();
     };
-    socket.onmessage = (event) => {
-      if (!this.#over) this.onmessage?.(event);
+    const pass = (event: MessageEvent): void =>
+      this.#whenPrepared(() => {
+        if (!this.#over) this.onmessage?.(event);
+      });
+    socket.onmessage = (first) => {
+      socket.onmessage = pass;
+      this.#preparing = prepare?.(first.data).then(() => {
+        this.#preparing = undefined;
+      });
+      pass(first);
     };
     // nats.ws drops a message that comes just before the end, such as why a login was refused. So the end
     // waits.
     socket.onclose = ({ reason }) => {
       if (this.opened) this.hint = reason;
-      setTimeout(() => this.#end("the connection was closed"));
+      this.#whenPrepared(() => setTimeout(() => this.#end("the connection was closed")));
     };
     // The runtime's error may contain the address, so callers only learn that the connection failed.
     socket.onerror = (event) => {
       this.hint = hintOf(event);
-      setTimeout(() => {
-        if (!this.#over) this.onerror?.({ message: "the WebSocket failed", error: undefined });
-        this.#end("the WebSocket failed");
-      });
+      this.#whenPrepared(() => setTimeout(() => this.#fail()));
     };
   }
 
@@ -65,6 +73,16 @@ export class SteadySocket {
     } catch {
       // It was closed by `close()`.
     }
+  }
+
+  #whenPrepared(pass: () => void): void {
+    if (this.#preparing === undefined) pass();
+    else void this.#preparing.then(pass);
+  }
+
+  #fail(): void {
+    if (!this.#over) this.onerror?.({ message: "the WebSocket failed", error: undefined });
+    this.#end("the WebSocket failed");
   }
 
   #end(reason: string): void {

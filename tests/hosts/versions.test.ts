@@ -2,6 +2,7 @@
 /** Eddy on the versions that hosts run, and on the oldest that it supports. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
+import { nkeyAuthenticator, nkeys } from "nats.ws";
 import { OLDEST_VERSIONS } from "../../runtimes/inspect_process.ts";
 import { sh } from "../package/installs/oldest.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
@@ -90,6 +91,12 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
   test("the app's own rejection ends the process", async () => {
     const ended = await run("process/rejections_main.ts start crashes");
     expect(ended).toMatchObject({ code: 1, err: expect.stringContaining("The app's own") });
+  });
+
+  test("the runtime itself signs a NATS login", async () => {
+    const seed = nkeys.createUser().getSeed();
+    const signature = await printed(`nkey_main.ts ${new TextDecoder().decode(seed)} nonce`);
+    expect(signature).toEqual(nkeyAuthenticator(seed)("nonce"));
   });
 
   const sqlite = { FILE: folder.file(`${name}.sqlite`) };
