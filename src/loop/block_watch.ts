@@ -8,7 +8,7 @@
  */
 
 /** How long the loop may act before the event loop gets a turn, in milliseconds. */
-const LONGEST_TURN_MS = 20;
+export const LONGEST_TURN_MS = 20;
 /** How late a timer may fire, in milliseconds. */
 const LATE_MS = 10;
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { LONGEST_TURN_MS } from "./block_watch.ts";
 import { AutoPrefetch, movingAverage } from "./prefetch.ts";
 
 /** A queue's figures from an earlier drain. */
@@ -17,6 +18,8 @@ export interface Measured {
 const RECENT_TRIPS = 8;
 /** A round trip shorter than this share of a batch's work is not worth hiding. */
 const WORTH_HIDING = 1 / 50;
+/** The most quick jobs that end in a row while the clock stands still. Any of them may have computed. */
+const MAX_UNMEASURED_JOBS = 8;
 
 export interface ClaimOptions {
   /** The number of slots: how many handler calls run at a time. */
@@ -46,6 +49,8 @@ export class ClaimSize {
   /** Where the clock stops during computation: the times of jobs that ended at `#unmeasuredAt`. */
   #unmeasured: number[] = [];
   #unmeasuredAt = 0;
+  /** The moving average of the time that the clock hid of a job, in milliseconds. */
+  #hiddenMs: number | undefined;
 
   /** @param clockStops True if the platform's clock stands still while code computes. */
   constructor(options: ClaimOptions, clockStops: boolean, isDrain: boolean, measured?: Measured) {
@@ -146,7 +151,8 @@ export class ClaimSize {
   /** Records a job's time. */
   ran(ms: number, now: number): void {
     if (!this.#clockStops) return this.#add(ms);
-    if (now !== this.#unmeasuredAt) this.clockMoved(this.#unmeasuredAt);
+    // If the clock has moved, this job's time includes what it hid of the earlier ones.
+    if (now !== this.#unmeasuredAt) this.clockMoved(0);
     this.#unmeasuredAt = now;
     this.#unmeasured.push(ms);
   }
@@ -160,12 +166,20 @@ export class ClaimSize {
     return this.#unmeasured.length > 0;
   }
 
+  /** True if the unmeasured jobs may have kept the event loop busy for too long to start another. */
+  get mayHideBlock(): boolean {
+    const jobs = this.#unmeasured.length;
+    if (jobs === 0) return false;
+    return jobs >= MAX_UNMEASURED_JOBS || jobs * (this.#hiddenMs ?? LONGEST_TURN_MS) >= LONGEST_TURN_MS;
+  }
+
   /** Splits the time that the clock had hidden evenly among the jobs that ended meanwhile. */
-  clockMoved(now: number): void {
+  clockMoved(byMs: number): void {
     const jobs = this.#unmeasured;
     if (jobs.length === 0) return;
     this.#unmeasured = [];
-    const hiddenMs = Math.max(0, now - this.#unmeasuredAt) / jobs.length;
+    const hiddenMs = Math.max(0, byMs) / jobs.length;
+    this.#hiddenMs = movingAverage(this.#hiddenMs, hiddenMs);
     for (const ms of jobs) this.#add(ms + hiddenMs);
   }
 

@@ -65,6 +65,8 @@ export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: n
   if (queue.isRefused) return { kind: "wait", until: NEVER };
   // Code kept the event loop busy. Replies may have arrived that nobody has read.
   if (queue.worker.blocks.needsTurn(now)) return YIELD;
+  // Some clocks show that only after a turn of the event loop.
+  if (queue.takesJobs && queue.claimSize.mayHideBlock) return YIELD;
 
   // Deadlines come first, so the other rules need not check them.
   const inHand =
@@ -74,15 +76,15 @@ export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: n
     planStart(queue, now) ??
     planEndOfClaimWait(queue);
   if (inHand !== undefined) return inHand;
-  // The size of a claim, and what a drain can still afford, depend on how long the last jobs took. Some
-  // clocks show that only after a turn of the event loop.
-  if (queue.takesJobs && queue.claimSize.isUnmeasured) return YIELD;
   if (queue.worker.aloneLine.length > 0 && isDoneAlone(queue)) return { kind: "leaveAloneLine" };
   // A drain ends when claims find its queues empty, and it neither holds a job nor waits for one.
   if (queue.foundEmpty && queue.takesJobs && queue.holdsNoLease && !queue.worker.hasWork)
     return { kind: "stopTaking", why: queue.upkeep?.isCutShort ? "requests" : "empty" };
 
   const claimAt = nextClaimAt(queue, now);
+  // A claim depends on how long the last jobs took. While all slots are busy, their successors show that.
+  if (queue.takesJobs && queue.claimSize.isUnmeasured && (claimAt <= now || queue.freeSlots > 0))
+    return YIELD;
   const next = claimAt <= now ? planClaim(queue, now) : undefined;
   if (next !== undefined) return next;
   const settleAt = verdictsAt(queue);

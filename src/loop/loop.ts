@@ -247,7 +247,7 @@ export class Loop {
       state.blocks.waits(now);
       state.noticeBlock(movedTo);
       state.blocks.hadTurn();
-      for (const { claimSize } of state.queues) claimSize.clockMoved(movedTo);
+      for (const { claimSize } of state.queues) claimSize.clockMoved(movedTo - now);
       this.changed(movedTo);
     });
   }

@@ -144,7 +144,7 @@ describe("on a platform whose clock stands still during computation", () => {
     const size = sizeOf({}, true);
     for (let jobs = 0; jobs < 4; jobs += 1) size.ran(0, 100);
     expect([size.isUnmeasured, size.averageMs]).toEqual([true, undefined]);
-    size.clockMoved(260);
+    size.clockMoved(160);
     expect([size.isUnmeasured, size.averageMs]).toEqual([false, 40]);
     size.clockMoved(900);
     expect(size.averageMs).toBe(40);
@@ -178,6 +178,35 @@ describe("on a platform whose clock stands still during computation", () => {
       expect(asked.slice(-4)).toEqual([6, 6, 6, 6]);
     });
   }
+
+  /** Drains jobs that compute for these times. Returns how many had ended before each timer of 0 ms. */
+  async function turnsAfter(times, handlerOf) {
+    const world = new World({ simulated: { clockStopsDuringCpu: true } });
+    await world.add(times.length);
+    const { broker, platform } = world;
+    let ended = 0;
+    const turns = [];
+    const setTimer = platform.setTimer.bind(platform);
+    platform.setTimer = (ms, fn) => setTimer(ms, ms > 0 ? fn : () => fn(turns.push(ended)));
+    const handler = handlerOf(() => platform.spend(times[ended++]));
+    const definition = defineWorker({ queues: [queue("work").handle(handler, { prefetch: 16 })] });
+    await platform.run(drain(definition, { broker, platform }));
+    return turns;
+  }
+
+  describe.each([
+    ["synchronous", (work) => work],
+    ["asynchronous", (work) => async () => work()],
+  ])("%s handlers", (_, handlerOf) => {
+    test("get a timer after the first job, after eight quick ones, and before each claim", async () => {
+      expect(await turnsAfter(Array(48).fill(0), handlerOf)).toEqual([1, 9, 16, 24, 32, 40, 48]);
+    });
+
+    test("get a timer after each job once they are found to compute", async () => {
+      const times = [...Array(16).fill(0), ...Array(12).fill(100)];
+      expect(await turnsAfter(times, handlerOf)).toEqual([1, 9, 16, 24, 25, 26, 27, 28]);
+    });
+  });
 
   test("a time budget holds for jobs that only compute, though the clock stands still", async () => {
     const world = new World({ simulated: { clockStopsDuringCpu: true } });

@@ -1,6 +1,6 @@
 // needs: redis
 /** Tests crons with Redis on Cloudflare's free plan, with the limits of production. */
-import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import { type DrainReport, type EddyEvent, Producer, queue } from "../../../src/mod.ts";
 import { startCallsSink } from "../../support/calls_sink.ts";
@@ -45,10 +45,10 @@ function start(): Promise<Workerd> {
   return startConsuming("remote_worker.ts", toRedis(redis), sink);
 }
 
-async function enqueue(name: string, count: number): Promise<string[]> {
+async function enqueue(name: string, count: number, body: unknown = null): Promise<string[]> {
   const broker = redis.connect();
   const producer = new Producer({ broker, platform: bunPlatform() });
-  const jobs = Array.from({ length: count }, () => ({ body: null }));
+  const jobs = Array.from({ length: count }, () => ({ body }));
   const enqueued = await producer.enqueueMany(queue(name), jobs);
   await broker.close();
   return enqueued.map(({ id }) => `${name}/${id}`);
@@ -222,6 +222,38 @@ test("the size of claims follows the jobs' time, although the clock stands still
   // At most six of them fit into 250 ms. If the hidden time were ignored, claims would ask for sixteen.
   expect(Math.max(...asked)).toBeLessThanOrEqual(6);
   expect(Math.max(...asked)).toBeGreaterThan(1);
+});
+
+// A busy machine makes these jobs longer, so fewer of them fit into each limit.
+describe("when jobs begin to compute after quick ones, and the clock stands still", () => {
+  /** Returns the events of a cron, from the start of its first job that computes. */
+  async function eventsOf(cron: string, quick: number, ms: number): Promise<EddyEvent[]> {
+    const [name = ""] = cron.split(" ");
+    await enqueue(name, quick, 0);
+    const [first] = await enqueue(name, 14, ms);
+    await run(cron);
+    const events = await workerd.json<EddyEvent[]>("/test/events");
+    expect(events.filter(({ type }) => type === "lost")).toEqual([]);
+    const at = events.findIndex((event) => event.type === "started" && `${name}/${event.jobId}` === first);
+    return at < 0 ? [] : events.slice(at);
+  }
+  const starts = (events: EddyEvent[]) => events.filter((event) => event.type === "started");
+
+  test("their lease is renewed", async () => {
+    const events = await eventsOf("prefetched", 1, 150);
+    expect(events.map(({ type }) => type)).toContain("renewed");
+  });
+
+  test("none starts after the drain's deadline, once eight have ended", async () => {
+    expect(starts(await eventsOf("prefetched 800", 1, 100)).length).toBeLessThanOrEqual(8);
+  });
+
+  test("those that have waited for a second are released", async () => {
+    // After 30 quick jobs, a claim asks for sixteen. Eight take a second, and the ninth has a free slot.
+    const started = starts(await eventsOf("uneven", 30, 125));
+    expect(started).toHaveLength(14);
+    expect(started.filter(({ leaseId }) => leaseId === started[0]?.leaseId).length).toBeLessThanOrEqual(9);
+  });
 });
 
 test("the first job starts soon after a cold start", async () => {

@@ -30,6 +30,11 @@ const events: EddyEvent[] = [];
 /** A clock that also runs while code computes. */
 const realNow = (globalThis as unknown as { eddyRealNow: () => number }).eddyRealNow;
 
+function compute(ms: number): void {
+  const until = realNow() + ms;
+  while (realNow() < until);
+}
+
 /** Calls the sink. Can bypass the drain's count of requests. */
 async function call(env: Env, job: Job, fetched: (url: string) => Promise<Response>): Promise<void> {
   const response = await fetched(`${env.SINK_URL}/${job.queue}/${job.id}?attempt=${job.attempt}`);
@@ -52,10 +57,9 @@ const worker = (env: Env) =>
         { leaseMs: 1_000 },
       ),
       queue("dying").handle((job) => job.deadLetter("no"), { keepDead: { most: 10 } }),
-      queue("sums").handle((_job) => {
-        const until = realNow() + 40;
-        while (realNow() < until);
-      }),
+      queue("sums").handle(() => compute(40)),
+      queue<number>("uneven").handle((job) => compute(job.body)),
+      queue<number>("prefetched").handle(async (job) => compute(job.body), { prefetch: 16, leaseMs: 3_000 }),
       queue("steps").handle(async (job) => {
         for (let n = 1; n <= 40; n += 1)
           await job.step(`${n}`, () => call(env, job, (url) => job.fetch(`${url}&step=${n}`)));
