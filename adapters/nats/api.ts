@@ -70,7 +70,7 @@ export class StreamGoneError extends BrokerError {
 
 export const STREAM_NOT_FOUND = 10059;
 export const CONSUMER_NOT_FOUND = 10014;
-const NO_MESSAGE_FOUND = 10037;
+export const NO_MESSAGE_FOUND = 10037;
 export const SUBJECTS_OVERLAP = 10065;
 export const MAX_BYTES_REQUIRED = 10113;
 /** "replicas > 1 not supported in non-clustered mode" */

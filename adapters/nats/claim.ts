@@ -151,9 +151,9 @@ export class NatsClaim extends Chained implements PullOwner {
       if (now + 1 >= this.#endsAt() && queue.consumers.onlyPrimary) {
         if (!pollsAgain) return;
         pollsAgain = false;
-        await sleepFor(SECOND_POLL_MS);
+        await sleepFor(SECOND_POLL_MS, queue.options.setTimer);
       } else if (now - from < pauseMs) {
-        await sleepFor(pauseMs);
+        await sleepFor(pauseMs, queue.options.setTimer);
         pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
       } else pauseMs = FIRST_PAUSE_MS;
     }

@@ -6,14 +6,12 @@
  *
  * @module
  */
-import type { ConnectionOptions } from "nats.ws";
 import { closedError } from "../kit/checked_queue.ts";
 import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../kit/core.ts";
 import { NatsConnectError, whyNoConnection } from "./dial_failure.ts";
-import { nats } from "./library.ts";
-import { type ResolvedNatsOptions, tidyUrl } from "./options.ts";
+import { type DialOptions, type ResolvedNatsOptions, tidyUrl } from "./options.ts";
 import { NatsSession } from "./session.ts";
-import { sleepFor } from "./sleep.ts";
+import { type SetTimer, sleepFor } from "./sleep.ts";
 import { SteadySocket } from "./steady_socket.ts";
 
 /** The first pause between two tries to connect, in milliseconds; it doubles. */
@@ -78,7 +76,7 @@ export class NatsLink {
    * @throws {BrokerError} if there is none after `waitMs`, or the link is closed.
    */
   async session(verb: string, waitMs: number, signal?: AbortSignal): Promise<NatsSession> {
-    const { now } = this.#options;
+    const { now, setTimer } = this.#options;
     const until = now() + waitMs;
     for (let hasTried = false; ; hasTried = true) {
       if (this.#isClosed) throw closedError("nats", verb);
@@ -95,7 +93,7 @@ export class NatsLink {
           { cause: this.#lastFailure },
         );
       }
-      await settledWithin(leftMs, this.#connect(), signal);
+      await settledWithin(setTimer, leftMs, this.#connect(), signal);
     }
   }
 
@@ -194,10 +192,10 @@ export class NatsLink {
 
   /** Tries each address once. Returns the first connection, or `undefined`. */
   async #dial(addresses: readonly string[]): Promise<NatsSession | undefined> {
-    const { login, connectTimeoutMs, pingEveryMs, pongWithinMs, openWebSocket, random, now } = this.#options;
+    const { login, connectTimeoutMs, pingEveryMs, pongWithinMs, openWebSocket, random } = this.#options;
     const inbox = `_INBOX.${Array.from({ length: 3 }, () => random().toString(36).slice(2, 12)).join("")}`;
     let attempt: Attempt = { url: addresses[0] as string };
-    const options: ConnectionOptions & { wsFactory: unknown } = {
+    const options: DialOptions = {
       servers: [...addresses],
       noRandomize: true,
       name: "eddy",
@@ -220,9 +218,9 @@ export class NatsLink {
       ...(login === undefined ? {} : { authenticator: login.authenticator }),
     };
     try {
-      const nc = await nats.connect(options);
+      const nc = await this.#options.connect(options);
       this.#answered(attempt.url);
-      return new NatsSession(nc, attempt.socket as SteadySocket, attempt.url, inbox, now, (text) =>
+      return new NatsSession(nc, attempt.socket as SteadySocket, attempt.url, inbox, this.#options, (text) =>
         this.warn(text),
       );
     } catch (error) {
@@ -255,14 +253,19 @@ export class NatsLink {
 }
 
 /** Resolves when `work` has ended, after `ms`, or on an abort. */
-function settledWithin(ms: number, work: Promise<void>, signal?: AbortSignal): Promise<void> {
+function settledWithin(
+  setTimer: SetTimer,
+  ms: number,
+  work: Promise<void>,
+  signal?: AbortSignal,
+): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {
-      clearTimeout(timer);
+      cancel();
       signal?.removeEventListener("abort", done);
       resolve();
     };
-    const timer = setTimeout(done, ms);
+    const cancel = setTimer(ms, done);
     signal?.addEventListener("abort", done);
     work.then(done, done);
   });

@@ -4,10 +4,14 @@
  * @module
  */
 
+import type { ConnectionOptions, NatsConnection } from "nats.ws";
 import * as v from "valibot";
 import { callable, flag, isRecord, milliseconds, oneOf, options, whole } from "../kit/core.ts";
 import { checkOptions, sourcesByQueue, textLike, warnOnConsole } from "../kit/options.ts";
+import { STAND_INS, type WithStandIns } from "../kit/stand_ins.ts";
+import { nats } from "./library.ts";
 import { hasAtMostOneLogin, LOGIN_SCHEMAS, type Login, type LoginOptions, readLogin } from "./login.ts";
+import { type SetTimer, setTimer } from "./sleep.ts";
 
 /** An existing stream and consumer that provide jobs for a queue. */
 export interface NatsSource {
@@ -82,7 +86,15 @@ export interface NatsBrokerOptions extends LoginOptions {
   readonly random?: (() => number) | undefined;
 }
 
-export interface ResolvedNatsOptions {
+/** The options of nats.ws, whose types leave out `wsFactory`. */
+export type DialOptions = ConnectionOptions & { wsFactory(address: string): Promise<unknown> };
+
+export interface NatsStandIns {
+  readonly connect: (options: DialOptions) => Promise<NatsConnection>;
+  readonly setTimer: SetTimer;
+}
+
+export interface ResolvedNatsOptions extends NatsStandIns {
   readonly urls: readonly string[];
   /** The login. Undefined if there is none. */
   readonly login: Login | undefined;
@@ -166,6 +178,9 @@ export function resolveNatsOptions(options: NatsBrokerOptions): ResolvedNatsOpti
   const { url, token, user, password, nkeySeed, credentials, ...settings } = checked;
   return Object.freeze<ResolvedNatsOptions>({
     ...settings,
+    connect: (dial) => nats.connect(dial),
+    setTimer,
+    ...(options as WithStandIns<NatsStandIns>)[STAND_INS],
     urls: url.map(({ href }) => tidyUrl(href)),
     login: readLogin({ token, user, password, nkeySeed, credentials }),
     pongWithinMs: settings.pongWithinMs ?? PINGS_UNANSWERED * settings.pingEveryMs,

@@ -6,7 +6,7 @@
 import type { Msg, MsgHdrs, NatsConnection, Subscription } from "nats.ws";
 import { BrokerError, BrokerRefusedError, SharedTimer, type Timeout, TooLargeError } from "../kit/core.ts";
 import { Inboxes } from "./inbox.ts";
-import { tidyUrl } from "./options.ts";
+import { type ResolvedNatsOptions, tidyUrl } from "./options.ts";
 import type { SteadySocket } from "./steady_socket.ts";
 
 /** A message that expects a response. */
@@ -23,11 +23,6 @@ interface Call {
   /** Receives the reply to the message with this index. */
   readonly take: (reply: Msg, at: number) => void;
   readonly fail: (error: Error) => void;
-}
-
-function setTimer(ms: number, fn: () => void): () => void {
-  const timer = setTimeout(fn, ms);
-  return () => clearTimeout(timer);
 }
 
 /** Older clusters can lose jobs after a node was down. */
@@ -79,16 +74,13 @@ export class NatsSession {
   #isUp = true;
   #denied: Denied | undefined;
 
-  /**
-   * @param url the server's address.
-   * @param now the broker's clock.
-   */
+  /** @param url the server's address. */
   constructor(
     nc: NatsConnection,
     socket: SteadySocket,
     url: string,
     inbox: string,
-    now: () => number,
+    { now, setTimer }: Pick<ResolvedNatsOptions, "now" | "setTimer">,
     warn: (text: string) => void,
   ) {
     this.#nc = nc;

@@ -36,4 +36,6 @@ export interface Transport {
   /** Returns a client that calls `onRequest` for each request, and gives it up after `timeoutMs`. */
   client(timeoutMs: number, onRequest: () => void): RedisClient;
   close?(): void;
+  /** Default `crypto.randomUUID`. */
+  readonly randomId?: (() => string) | undefined;
 }

@@ -28,6 +28,10 @@ export class RedisConnection {
     });
   }
 
+  randomId(): string {
+    return this.#transport.randomId?.() ?? crypto.randomUUID();
+  }
+
   /** Reports a warning, unless it was reported before. */
   warn(text: string): void {
     if (this.#warnings.has(text)) return;

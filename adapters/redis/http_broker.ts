@@ -3,17 +3,24 @@
  *
  * @module
  */
+import { STAND_INS, type WithStandIns } from "../kit/stand_ins.ts";
 import { BaseRedisBroker } from "./broker.ts";
 import { RedisConnection } from "./connection.ts";
 import { HttpClient, type HttpClientOptions } from "./http_client.ts";
 import { type RedisBrokerOptions, resolveRedisOptions } from "./options.ts";
 
+export interface RedisStandIns {
+  readonly request: NonNullable<HttpClientOptions["request"]>;
+  readonly randomId: () => string;
+}
+
 export class HttpBroker extends BaseRedisBroker {
   constructor(Redis: HttpClientOptions["Redis"], options: RedisBrokerOptions) {
     const resolved = resolveRedisOptions(options);
     const { url, token } = resolved;
+    const { request, randomId } = (options as WithStandIns<RedisStandIns>)[STAND_INS] ?? {};
     const client = (timeoutMs: number, onRequest: () => void): HttpClient =>
-      new HttpClient({ Redis, url, token, timeoutMs, onRequest });
-    super(new RedisConnection(resolved, { client }));
+      new HttpClient({ Redis, url, token, timeoutMs, onRequest, request });
+    super(new RedisConnection(resolved, { client, randomId }));
   }
 }

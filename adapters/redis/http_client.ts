@@ -21,6 +21,8 @@ export interface HttpClientOptions {
   readonly timeoutMs: number;
   /** Called for each HTTP request. */
   readonly onRequest: () => void;
+  /** Answers the commands in place of a server. */
+  readonly request?: Requester["request"] | undefined;
 }
 
 interface Post {
@@ -138,6 +140,11 @@ export class HttpClient implements RedisClient {
 
   /** Sends a command of the library's. */
   async #request<T>(request: UpstashRequest): Promise<UpstashResponse<T>> {
+    const { request: standIn, onRequest } = this.#options;
+    if (standIn !== undefined) {
+      onRequest();
+      return await standIn(request);
+    }
     const deadline = new AbortController();
     const stalledMs = Math.floor(this.timeoutMs * STALLED_SHARE);
     let timer = setTimeout(() => {

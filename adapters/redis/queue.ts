@@ -141,7 +141,7 @@ export class RedisQueue implements BrokerQueue {
   async open(): Promise<void> {
     const creates = this.#settings.create === false ? "" : "1";
     const reply = await this.#run("open", OPEN, [
-      crypto.randomUUID(),
+      this.#connection.randomId(),
       creates,
       rulesText(this.#settings.rules),
       await this.#permissions.argument(),
@@ -174,7 +174,7 @@ export class RedisQueue implements BrokerQueue {
     const [, generation, digits, persistence, receivers] = await this.#run("enqueue", ENQUEUE, [
       checks.join(" "),
       checks.length > 0 ? await this.#permissions.argument() : "",
-      this.#generation || crypto.randomUUID(),
+      this.#generation || this.#connection.randomId(),
       requestId,
       String(this.#settings.dedupeWindowMs),
       String(parts.length - 1),
@@ -403,7 +403,7 @@ export class RedisQueue implements BrokerQueue {
 
   async moveOut(limit: number, arrivedId = ""): Promise<MovedBatch | undefined> {
     const maxBytes = Math.min(MAX_MOVED_BYTES, this.#connection.options.maxReplyBytes);
-    const args = [String(limit), String(maxBytes), arrivedId, crypto.randomUUID()];
+    const args = [String(limit), String(maxBytes), arrivedId, this.#connection.randomId()];
     const [, batch] = await this.#run("moveOut", MOVE_OUT, args);
     if (batch === "messages") {
       await deliverMessages(this.#run.bind(this, "moveOut"), [this.name]);

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { build, type Plugin } from "esbuild";
 
@@ -19,6 +20,13 @@ const WITHOUT_LUA_COMMENTS: Plugin = {
 /** Returns the module behind `eddy/app`. Before 0.6.0, there was none with NATS. */
 export function appOf(checkout: string, hasNats: boolean): string {
   return resolve(checkout, `runtimes/app/${hasNats ? "workers_nats" : "workers"}.ts`);
+}
+
+/** Returns the source of the module that the package exports to Workers. */
+function adapterOf(checkout: string, name: string): string {
+  const { exports } = JSON.parse(readFileSync(resolve(checkout, "package.json"), "utf8"));
+  const { workerd, default: other } = exports[`./adapters/${name}`];
+  return resolve(checkout, (workerd ?? other).replace(/^\.\/dist\/(.*)\.js$/, "$1.ts"));
 }
 
 /**
@@ -46,8 +54,8 @@ export async function bundle(
     alias: {
       "eddy/app": appOf(checkout, hasNats),
       "eddy/workers": resolve(checkout, "runtimes/app/workers_mod.ts"),
-      "eddy/adapters/nats": resolve(checkout, "adapters/nats/mod.ts"),
-      "eddy/adapters/redis": resolve(checkout, "adapters/redis/mod.ts"),
+      "eddy/adapters/nats": adapterOf(checkout, "nats"),
+      "eddy/adapters/redis": adapterOf(checkout, "redis"),
     },
     plugins: [WITHOUT_LUA_COMMENTS],
     logLevel: "error",

@@ -7,15 +7,17 @@
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Jobs } from "./app_jobs.ts";
 import { brokerSpecWith, type JobsOptions } from "./options.ts";
-import { appJobs, connectOverHttp } from "./workers_app.ts";
+import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers_app.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";
 
 /** Creates your Worker's jobs. Does no I/O. */
 export function createJobs(options: JobsOptions = {}): Jobs {
-  return appJobs(options, (url, env, platform) =>
-    connectOverHttp(brokerSpecWith(refuseNats, url, env), platform),
+  return appJobs(
+    options,
+    (url, env, platform) => connectOverHttp(brokerSpecWith(refuseNats, url, env), platform),
+    (url, env) => (brokerSpecWith(refuseNats, url, env).kind === "redis" ? openRehearsedRedis : undefined),
   );
 }
 

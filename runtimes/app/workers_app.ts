@@ -12,13 +12,15 @@ import { connectRedisOverHttp } from "../redis_over_http.ts";
 import type { Jobs } from "./app_jobs.ts";
 import type { DashboardOptions } from "./dashboard_route.ts";
 import type { JobsOptions } from "./options.ts";
+import type { ChooseRehearsed } from "./rehearsal/rehearse.ts";
+import type { OpenRehearsed } from "./rehearsal/stage.ts";
 import { routeWithFiles } from "./workers_dashboard.ts";
 import type { ConnectUrl } from "./workers_host.ts";
 import { partsOf, workersJobs } from "./workers_jobs.ts";
 import { createQueueObject } from "./workers_object.ts";
 
-export function appJobs(options: JobsOptions, connectUrl: ConnectUrl): Jobs {
-  const jobs = workersJobs(options, connectUrl);
+export function appJobs(options: JobsOptions, connectUrl: ConnectUrl, choose: ChooseRehearsed): Jobs {
+  const jobs = workersJobs(options, connectUrl, choose);
   return Object.assign(jobs, {
     dashboard: (given: DashboardOptions = {}) =>
       partsOf(jobs).waking.route(routeWithFiles(jobs, files, given)),
@@ -35,3 +37,9 @@ export async function connectOverHttp(spec: BrokerSpec, platform: Platform): Pro
       "or wss:// (NATS) URL, or pass a function as broker",
   );
 }
+
+/** Loads the adapter as `connectOverHttp` does, so that a Worker with another broker never runs its modules. */
+export const openRehearsedRedis: OpenRehearsed = async (stage, platform) => {
+  const { rehearsedRedis } = await import("./rehearsal/redis_replies.ts");
+  return await connectOverHttp({ kind: "redis", ...rehearsedRedis(stage) }, platform);
+};

@@ -38,17 +38,22 @@ export interface WorkersHost extends Host {
   readonly options: InvocationOptions<Variables>;
 }
 
-const env = bindings as Variables;
+export const env = bindings as Variables;
 export const ctx: InvocationContext = { waitUntil };
 
-export function workersHost(settings: Settings, connectUrl: ConnectUrl): WorkersHost {
+/** @param Serving makes the platforms and writes the log. A rehearsal has its own. */
+export function workersHost(
+  settings: Settings,
+  connectUrl: ConnectUrl,
+  Serving: new (options: InvocationOptions<Variables>) => Invocations<Variables> = Invocations,
+): WorkersHost {
   const { plan, worker: definition, hasWorker } = settings;
   const options = {
     definition,
     plan,
     broker: (_: Variables, platform: Platform) => connect(settings, platform, connectUrl),
   };
-  const invocations = new Invocations(options);
+  const invocations = new Serving(options);
   const withPorts: Host["withPorts"] = (work) => {
     const platform = invocations.platform(ctx, "request");
     return invocations.withBroker(env, platform, (broker) => work({ broker, platform }));
@@ -128,7 +133,7 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Workers
 }
 
 /** Returns the binding of the queues' objects, unless another broker is named. */
-function namespaceOf({ broker, partition }: Settings): ObjectNamespace | undefined {
+export function namespaceOf({ broker, partition }: Settings): ObjectNamespace | undefined {
   const isOther = partition === undefined ? broker || env.EDDY_BROKER : objectPrefix(broker) === undefined;
   return isOther ? undefined : (bindings as { EDDY_QUEUE?: ObjectNamespace }).EDDY_QUEUE;
 }

@@ -8,13 +8,21 @@ import { envContext } from "../workers/env_context.ts";
 import { unpatchFetch } from "../workers/request_meter.ts";
 import { type BaseJobs, type JobsParts, jobsOn } from "./jobs.ts";
 import type { JobsOptions } from "./options.ts";
+import { type ChooseRehearsed, rehearse } from "./rehearsal/rehearse.ts";
 import { type ConnectUrl, type WorkersHost, workersHost } from "./workers_host.ts";
 
 const partsByJobs = new WeakMap<BaseJobs, JobsParts<WorkersHost>>();
 
-export function workersJobs(options: JobsOptions, connectUrl: ConnectUrl): BaseJobs {
+export function workersJobs(
+  options: JobsOptions,
+  connectUrl: ConnectUrl,
+  choose?: ChooseRehearsed,
+): BaseJobs {
   const parts = jobsOn(
-    (settings) => workersHost(settings, connectUrl),
+    (settings) => {
+      rehearse(settings, choose);
+      return workersHost(settings, connectUrl);
+    },
     options,
     () => envContext("headers"),
   );

@@ -17,14 +17,22 @@ import { connectNats } from "../nats_over_websocket.ts";
 import { invocationBroker } from "../workers/invocation_broker.ts";
 import type { Jobs } from "./app_jobs.ts";
 import { brokerSpec, type JobsOptions, type Variables } from "./options.ts";
-import { appJobs, connectOverHttp } from "./workers_app.ts";
+import { openRehearsedNats } from "./rehearsal/nats_replies.ts";
+import type { OpenRehearsed } from "./rehearsal/stage.ts";
+import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers_app.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";
 
 /** Creates your Worker's jobs. Does no I/O. */
 export function createJobs(options: JobsOptions = {}): Jobs {
-  return appJobs(options, connectUrl);
+  return appJobs(options, connectUrl, chooseRehearsed);
+}
+
+function chooseRehearsed(url: string | undefined, env: Variables): OpenRehearsed | undefined {
+  const { kind } = brokerSpec(url, env);
+  if (kind === "nats") return openRehearsedNats;
+  return kind === "redis" ? openRehearsedRedis : undefined;
 }
 
 function connectUrl(url: string | undefined, env: Variables, platform: Platform): Promise<Broker> {
