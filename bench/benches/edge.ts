@@ -61,7 +61,7 @@ async function runCase(context: Context, one: Case, broker: EdgeBroker, bare: st
   const hasNats = broker.flags.includes("nodejs_compat");
   const start = async (file: string, checkout: string, variables = broker.variables, requests = 0) => {
     const script = join(folder, `${crypto.randomUUID()}.js`);
-    await bundle(file, checkout, hasNats, script);
+    await bundle({ entry: file, checkout, hasNats, outfile: script });
     const contender = stack.use(
       await Contender.start({ script, flags: broker.flags, variables }, broker, one),
     );

@@ -29,21 +29,30 @@ function adapterOf(checkout: string, name: string): string {
   return resolve(checkout, (workerd ?? other).replace(/^\.\/dist\/(.*)\.js$/, "$1.ts"));
 }
 
-/**
- * @param entry a file in `workers/`.
- * @param checkout the root of Eddy's source.
- */
-export async function bundle(
-  entry: string,
-  checkout: string,
-  hasNats: boolean,
-  outfile: string,
-): Promise<void> {
+export interface BundleOptions {
+  /** A file in `workers/`, or an absolute path. */
+  readonly entry: string;
+  /** The root of Eddy's source. */
+  readonly checkout: string;
+  readonly hasNats: boolean;
+  readonly outfile: string;
+  /** Default true. */
+  readonly minify?: boolean;
+}
+
+export async function bundle({
+  entry,
+  checkout,
+  hasNats,
+  outfile,
+  minify = true,
+}: BundleOptions): Promise<void> {
   await build({
     entryPoints: [resolve(import.meta.dir, "workers", entry)],
+    absWorkingDir: checkout,
     outfile,
     bundle: true,
-    minify: true,
+    minify,
     keepNames: true,
     format: "esm",
     target: "es2024",

@@ -19,14 +19,16 @@ export interface IsolateOptions {
   readonly script: string;
   readonly flags: readonly string[];
   readonly variables: Readonly<Record<string, string>>;
+  readonly v8Flags?: readonly string[];
 }
 
-function configOf({ script, flags, variables }: IsolateOptions): string {
+function configOf({ script, flags, variables, v8Flags = [] }: IsolateOptions): string {
   const bindings = Object.entries(variables).map(
     ([name, text]) => `(name = "${name}", text = ${JSON.stringify(text)})`,
   );
   return `using Workerd = import "/workerd/workerd.capnp";
     const config :Workerd.Config = (
+      v8Flags = ${JSON.stringify(v8Flags)},
       services = [
         (name = "main", worker = (
           modules = [(name = "main.js", esModule = embed "${basename(script)}")],
