@@ -54,6 +54,8 @@ const NATS: readonly Case[] = [
   { name: "NATS: empty cron, warm", jobs: 0, isWarm: true },
 ];
 
+const roundsOf = (context: Context): number => context.pick(15, 5, 1);
+
 async function runCase(context: Context, one: Case, broker: EdgeBroker, bare: string): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const { folder } = stack.adopt(new Scratch(), (scratch) => scratch.remove());
@@ -77,7 +79,7 @@ async function runCase(context: Context, one: Case, broker: EdgeBroker, bare: st
   if (checkout !== undefined && (entry !== "app.js" || existsSync(appOf(checkout, hasNats))))
     contenders.push(await start(entry, checkout, login));
   const [floor = [], ...others] = await alternate(
-    context.pick(15, 5, 1),
+    roundsOf(context),
     contenders.map((contender) => () => contender.sample()),
   );
 
@@ -117,6 +119,8 @@ export const edge: Bench = {
     context.note(
       "The CPU time of the whole workerd process, on Linux. Nothing is subtracted, so start-up includes workerd's own. Each new isolate is a new process.",
     );
-    context.note("The free plan, default options, empty handlers, and a console that prints nothing.");
+    context.note(
+      `Medians of ${roundsOf(context)}. The free plan, default options, empty handlers, and a console that prints nothing.`,
+    );
   },
 };

@@ -8,16 +8,17 @@ import * as v from "valibot";
 import { createJobs, queue } from "../../../runtimes/app/workers_nats.ts";
 
 const calls: string[] = [];
-const noted = (name: string, result?: unknown) => () => (calls.push(name), result);
+const noted = (name: string, result?: unknown) => () => {
+  calls.push(name);
+  return result;
+};
 
-function wrap(owner: object, ...names: string[]) {
-  for (const name of names) {
-    const apply = (...call) => (calls.push(name), Reflect.apply(...call));
-    const construct = (type, args) => (calls.push(name), new type(...args));
-    owner[name] = new Proxy(owner[name], { apply, construct });
-  }
+for (const name of ["fetch", "WebSocket", "setTimeout", "setInterval"]) {
+  const note = noted(name);
+  const apply = (...call) => note() ?? Reflect.apply(...call);
+  const construct = (type, args) => note() ?? new type(...args);
+  globalThis[name] = new Proxy(globalThis[name], { apply, construct });
 }
-wrap(globalThis, "fetch", "WebSocket", "setTimeout", "setInterval");
 for (const level of ["debug", "log", "info", "warn", "error"]) console[level] = noted("console");
 addEventListener("unhandledrejection", noted("unhandledrejection"));
 
