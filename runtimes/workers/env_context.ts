@@ -11,12 +11,24 @@ import { AsyncResource } from "../async_context.ts";
 import { outsideRequests } from "../empty_context.ts";
 import { consoleLog } from "./console_log.ts";
 
-const VALUES = Symbol("eddy.context");
+const HIDDEN = Symbol("eddy.context");
 const CONTEXT_REMAINS =
   "Jobs see the AsyncLocalStorage of the request that started their drain. Read their tenant from job.headers";
 
-function currentValues(): Readonly<Record<string, unknown>> | undefined {
-  return Reflect.get(cloudflare.env, VALUES);
+interface Hidden {
+  readonly values: Readonly<Record<string, unknown>>;
+  /** The object behind the imported `env`. That is a proxy, which is slow to copy. */
+  readonly env: object;
+}
+
+function currentHidden(): Hidden | undefined {
+  return Reflect.get(cloudflare.env, HIDDEN);
+}
+
+/** Returns a copy of the bindings, with these values. */
+function envWith(bindings: object, values: Hidden["values"]): object {
+  const env = { ...bindings };
+  return Object.defineProperty(env, HIDDEN, { value: { values, env }, configurable: true });
 }
 
 /** With `nodejs_compat`, a context can be entered at once. */
@@ -28,26 +40,25 @@ function capture(): InContext {
 /** Returns a context that has nothing but the caller's bindings. */
 export function onlyBindings(): Promise<InContext> {
   if (!("withEnv" in cloudflare)) return outsideRequests(capture);
-  const bindings = { ...cloudflare.env };
+  const bindings = envWith(cloudflare.env, {});
   const leave = (): Promise<InContext> =>
     outsideRequests(() => {
-      if (currentValues() !== undefined) consoleLog("error", CONTEXT_REMAINS, {});
+      if (currentHidden() !== undefined) consoleLog("error", CONTEXT_REMAINS, {});
       return cloudflare.withEnv(bindings, capture) as InContext;
     });
   // The empty values are a marker, which must be gone outside the request.
-  return cloudflare.withEnv({ [VALUES]: {} }, leave) as Promise<InContext>;
+  return cloudflare.withEnv(envWith({}, {}), leave) as Promise<InContext>;
 }
 
 /** Returns undefined under a test's stand-in for the module that lacks `withEnv`. */
 export function envContext(name: string): AsyncContext | undefined {
   if (!("withEnv" in cloudflare)) return undefined;
   return {
-    getStore: () => currentValues()?.[name],
+    getStore: () => currentHidden()?.values[name],
     run<T>(value: unknown, run: () => T): T {
-      const values = currentValues();
-      if (values?.[name] === value) return run();
-      const hidden = { value: { ...values, [name]: value }, configurable: true };
-      return cloudflare.withEnv(Object.defineProperty({ ...cloudflare.env }, VALUES, hidden), run) as T;
+      const { values = {}, env = cloudflare.env } = currentHidden() ?? {};
+      if (values[name] === value) return run();
+      return cloudflare.withEnv(envWith(env, { ...values, [name]: value }), run) as T;
     },
   };
 }
