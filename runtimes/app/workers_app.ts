@@ -38,7 +38,7 @@ export async function connectOverHttp(spec: BrokerSpec, platform: Platform): Pro
   );
 }
 
-/** Loads the adapter as `connectOverHttp` does, so that a Worker with another broker never runs its modules. */
+/** Loads the adapter as `connectOverHttp` does, so that Workers with other brokers never run it. */
 export const openRehearsedRedis: OpenRehearsed = async (stage, platform) => {
   const { rehearsedRedis } = await import("./rehearsal/redis_replies.ts");
   return await connectOverHttp({ kind: "redis", ...rehearsedRedis(stage) }, platform);

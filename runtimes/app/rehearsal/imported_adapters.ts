@@ -1,6 +1,6 @@
 /**
- * The adapters that a Worker imports by itself. They add their rehearsals here, so that `createJobs` brings no
- * adapter into a bundle, and an adapter brings no drain.
+ * The adapters that a Worker imports by itself. They add their rehearsals here, so that `createJobs` brings
+ * no adapter into a bundle, and an adapter brings no drain.
  *
  * @module
  */
