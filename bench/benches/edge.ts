@@ -34,7 +34,9 @@ const REDIS: readonly Case[] = [
     isWarm: false,
     bar: 3,
   },
-  { name: "Redis: cron with 50 jobs, warm", jobs: 50, isWarm: true, bar: 3 },
+  { name: "Redis: cron with 1 job, warm", jobs: 1, isWarm: true },
+  { name: "Redis: cron with 30 jobs, warm", jobs: 30, isWarm: true },
+  { name: "Redis: cron with 50 jobs, warm, paid plan", jobs: 50, isWarm: true, plan: "paid", bar: 3 },
   { name: "Redis: enqueue, new isolate", isWarm: false, bar: 2 },
   { name: "Redis: empty cron, new isolate", jobs: 0, isWarm: false },
   { name: "Redis: empty cron, warm", jobs: 0, isWarm: true },
@@ -120,7 +122,7 @@ export const edge: Bench = {
       "The CPU time of the whole workerd process, on Linux. Nothing is subtracted, so start-up includes workerd's own. Each new isolate is a new process.",
     );
     context.note(
-      `Medians of ${roundsOf(context)}. The free plan, default options, empty handlers, and a console that prints nothing.`,
+      `Medians of ${roundsOf(context)}. The free plan unless a case says otherwise, default options, empty handlers, and a console that prints nothing.`,
     );
   },
 };

@@ -11,6 +11,8 @@ export interface Work {
   /** The jobs that a cron finds. Without them, the invocation is one enqueue. */
   readonly jobs?: number;
   readonly isWarm: boolean;
+  /** Default `"free"`. */
+  readonly plan?: "paid";
 }
 
 /** CPU times in milliseconds. */
@@ -42,7 +44,11 @@ export class Contender implements AsyncDisposable {
   static async start(given: IsolateOptions, broker: EdgeBroker, work: Work): Promise<Contender> {
     const options = {
       ...given,
-      variables: { ...given.variables, QUEUE: `q${crypto.randomUUID().slice(0, 8)}` },
+      variables: {
+        ...given.variables,
+        QUEUE: `q${crypto.randomUUID().slice(0, 8)}`,
+        PLAN: work.plan ?? "free",
+      },
     };
     return new Contender(options, broker, work, await Isolate.start(options));
   }

@@ -11,7 +11,7 @@ export function withEddy({ createJobs, queue }, options = {}) {
   const emails = queue(env.QUEUE).handle(() => {
     ran += 1;
   });
-  const jobs = createJobs({ queues: [emails], ...options });
+  const jobs = createJobs({ queues: [emails], plan: env.PLAN, ...options });
   return routes({
     enqueue: () => jobs.enqueue(emails, BODY),
     fill: ({ jobs: count }) => jobs.enqueueMany(emails, Array(count).fill({ body: BODY })),

@@ -91,7 +91,8 @@ const DEPS = options({
 
 /** The default `maxWaitMs`. It ends before a cron that runs every minute starts the next drain. */
 const DEFAULT_WAIT_MS = 50_000;
-/** The processor time that Eddy plans for its own work on one job, in milliseconds. */
+/** The processor time that Eddy plans for its own work on a drain, and on each job, in milliseconds. */
+const OWN_CPU_MS_PER_DRAIN = 4;
 const OWN_CPU_MS_PER_JOB = 0.2;
 
 /** The options that only Eddy's own hosts set, such as Durable Objects. */
@@ -163,7 +164,9 @@ function resolveBudget(options: BudgetOptions, { limits }: Platform): DrainLimit
     // Unless the caller states a job's processor time, `maxJobs` overrides Eddy's estimate.
     maxJobs: cpuMsPerJob === undefined ? (maxJobs ?? byCpu) : Math.min(maxJobs ?? byCpu, byCpu),
     // Each step costs a request. If the platform limits requests, steps need no limit on processor time.
-    maxCpuMs: Number.isFinite(limits.requests) ? Number.POSITIVE_INFINITY : limits.cpuMs,
+    maxCpuMs: Number.isFinite(limits.requests)
+      ? Number.POSITIVE_INFINITY
+      : limits.cpuMs - OWN_CPU_MS_PER_DRAIN,
     cpuMsPerJob: (cpuMsPerJob ?? 0) + OWN_CPU_MS_PER_JOB,
     requestsPerJob: options.requestsPerJob,
     maxWaitMs: maxWaitMs ?? options.maxMs ?? DEFAULT_WAIT_MS,
@@ -171,8 +174,10 @@ function resolveBudget(options: BudgetOptions, { limits }: Platform): DrainLimit
   };
 }
 
+/** Returns how many jobs fit beside the drain's own work. It is at least one, so that the queues move. */
 function jobsByCpu(cpuMsPerJob: number, cpuMs: number): number {
-  if (cpuMsPerJob <= cpuMs) return Math.max(1, Math.floor(cpuMs / (cpuMsPerJob + OWN_CPU_MS_PER_JOB)));
+  const jobs = Math.floor((cpuMs - OWN_CPU_MS_PER_DRAIN) / (cpuMsPerJob + OWN_CPU_MS_PER_JOB));
+  if (cpuMsPerJob <= cpuMs) return Math.max(1, jobs);
   const expected = `expected at most the ${cpuMs} ms that an invocation has`;
   throw invalid("budget.cpuMsPerJob", cpuMsPerJob, "to drain", expected);
 }

@@ -183,11 +183,11 @@ describe("a drain's report", () => {
 });
 
 describe("a budget of processor time", () => {
-  test("limits the number of jobs by the processor time of each, with Eddy's own", async () => {
+  test("limits the number of jobs by the processor time of each, with Eddy's own for it and for the drain", async () => {
     for (const [cpuMsPerJob, jobs] of [
-      [undefined, 50],
-      [0.3, 20],
-      [2, 4],
+      [undefined, 30],
+      [0.3, 12],
+      [2, 2],
       [10, 1],
     ] as const) {
       const world = new World({ simulated: { limits: { cpuMs: 10 } } });
@@ -203,13 +203,13 @@ describe("a budget of processor time", () => {
 
   test("has no effect on few jobs or without a limit, and never raises maxJobs", async () => {
     const world = new World({ simulated: { limits: { cpuMs: 10 } } });
-    await world.add(60);
+    await world.add(45);
     expect(
       (
         await drained(
           world,
           define(() => {}),
-          { budget: { cpuMsPerJob: 0.1, maxJobs: 20 } },
+          { budget: { cpuMsPerJob: 0.05, maxJobs: 20 } },
         )
       ).acked,
     ).toBe(20);
@@ -220,7 +220,7 @@ describe("a budget of processor time", () => {
           define(() => {}),
         )
       ).acked,
-    ).toBe(40);
+    ).toBe(25);
     const free = new World();
     await free.add(20);
     expect(

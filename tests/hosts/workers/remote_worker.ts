@@ -102,7 +102,8 @@ function handlerFor(cron: string) {
       ...(wallMs === undefined ? {} : { wallMs: Number(wallMs) }),
       ...(requests === undefined ? {} : { requests: Number(requests) }),
     },
-    drain: { queues: [name] },
+    // By default, the processor time would end a drain before its requests do.
+    drain: { queues: [name], budget: { maxJobs: 50 } },
     log: () => {},
     on: (event) => events.push(event),
     onReport: (report) => reports.push(report),

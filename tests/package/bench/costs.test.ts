@@ -38,7 +38,7 @@ const UNSTATED: Readonly<Record<string, number>> = {
   "a job with a signal, beside the sleepers": 93,
   "a job with a child": 80,
   "a job with a child in another queue": 106,
-  "one of 40 children": 3.1,
+  "one of 40 children": 3.7,
   "an empty drain, beside the sleepers": 3,
   "written per job with a sleep": 14,
   "written per job with a signal": 18,
