@@ -20,7 +20,7 @@ import { journals } from "./journals.ts";
 import { latency } from "./latency.ts";
 import { link } from "./link.ts";
 import { list } from "./list.ts";
-import { live } from "./live.ts";
+import { database, distance, live } from "./live.ts";
 import { loopback } from "./loopback.ts";
 import { nats } from "./nats.ts";
 import { postgres } from "./postgres.ts";
@@ -41,6 +41,8 @@ export const BENCHES: readonly Bench[] = [
   postgres,
   steps,
   live,
+  distance,
+  database,
   endurance,
   nats,
   latency,

@@ -1,11 +1,12 @@
 /**
- * Measures one case of live traffic with one queue. Reports a rate per second, or a median time in milliseconds.
+ * Measures one case of live traffic with one queue. Reports a rate per second, or a time in milliseconds.
  *
  * @module
  */
 import { params, tell } from "../support/contender.ts";
 import { median } from "../support/figures.ts";
 import { nextTurn } from "../support/here.ts";
+import { serverCpuMs } from "../support/server_cpu.ts";
 import { type App, type AppOptions, LONG_JOB, type Work } from "./live/app.ts";
 
 export interface LiveParams {
@@ -23,9 +24,12 @@ export interface LiveParams {
   /** True if another job runs all the time. */
   readonly hasLongJob?: boolean;
   readonly calls: number;
+  /** If set, the figure is the CPU time of this process for each call. */
+  readonly serverPid?: number;
 }
 
-const { contender, url, work, sleeps, until, callers, isScattered, hasLongJob, calls } = params<LiveParams>();
+const { contender, url, work, sleeps, until, callers, isScattered, hasLongJob, calls, serverPid } =
+  params<LiveParams>();
 
 // The bench would take a log line on standard output for the result.
 console.log = console.error;
@@ -70,4 +74,5 @@ async function medianMs(count: number): Promise<number> {
 if (hasLongJob) await app.enqueue(LONG_JOB);
 const measure = until === "result" ? medianMs : rate;
 await measure(Math.ceil(calls / 2));
-tell({ value: await measure(calls) });
+if (serverPid === undefined) tell({ value: await measure(calls) });
+else tell({ value: (await serverCpuMs(serverPid, () => measure(calls))) / calls });

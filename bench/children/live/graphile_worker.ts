@@ -1,9 +1,14 @@
-import { Logger, makeWorkerUtils } from "graphile-worker";
-import type { App, AppOptions } from "./app.ts";
+import { Logger, makeWorkerUtils, run } from "graphile-worker";
+import { type App, type AppOptions, CONCURRENCY } from "./app.ts";
 
-/** Only enqueues. */
-export async function start({ url }: AppOptions): Promise<App> {
-  const utils = await makeWorkerUtils({ connectionString: url, logger: new Logger(() => () => {}) });
+export async function start({ url, onDone }: AppOptions): Promise<App> {
+  const options = { connectionString: url, logger: new Logger(() => () => {}) };
+  const utils = await makeWorkerUtils(options);
   await utils.migrate();
+  if (onDone !== undefined) {
+    const taskList = { job: () => {} };
+    const worker = await run({ ...options, taskList, concurrency: CONCURRENCY, noHandleSignals: true });
+    worker.events.on("job:complete", onDone);
+  }
   return { enqueue: (n) => utils.addJob("job", { n }) };
 }

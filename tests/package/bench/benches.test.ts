@@ -9,7 +9,7 @@ const TIMEOUT_MS = 240_000;
 
 /** The number of figures of each bench, so that a missing one is noticed. */
 const FIGURES: Readonly<Record<string, number>> = {
-  edge: 20,
+  edge: 22,
   rule: 6,
   requests: 36,
   cost: 52,
@@ -19,7 +19,9 @@ const FIGURES: Readonly<Record<string, number>> = {
   tcp: 6,
   postgres: 10,
   steps: 12,
-  live: 30,
+  live: 24,
+  distance: 6,
+  database: 7,
   endurance: 1,
   nats: 12,
   latency: 14,
