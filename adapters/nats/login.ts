@@ -93,10 +93,10 @@ function signingLogin(seed: string, jwt?: string): Login {
         // The runtime has no Ed25519, or the message is not binary.
       }
     },
-    authenticator: (nonce) => ({
-      ...(prepared && prepared.nonce === nonce ? prepared.signature : byLibrary(nonce)),
-      ...(jwt !== undefined && { jwt }),
-    }),
+    authenticator(nonce) {
+      const signature = prepared && prepared.nonce === nonce ? prepared.signature : byLibrary(nonce);
+      return jwt === undefined ? signature : { ...signature, jwt };
+    },
   };
 }
 
