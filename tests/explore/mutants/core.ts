@@ -108,6 +108,14 @@ export const CORE: readonly Mutant[] = [
     tests: ["tests/core/loop/decide.test.ts"],
   },
   {
+    name: "hidden-blocks",
+    loses: "a clock that stands still hides at most eight jobs",
+    file: "src/loop/decide.ts",
+    search: "if (queue.takesJobs && queue.claimSize.mayHideBlock) return YIELD;",
+    replace: "",
+    tests: ["tests/core/loop/claim_size.test.ts"],
+  },
+  {
     name: "blocks-reported-once",
     loses: "a blocked event loop is reported once",
     file: "src/worker/handlers.ts",
