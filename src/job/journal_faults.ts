@@ -1,6 +1,6 @@
 /**
- * Recognises the journals that cannot be replayed: those with a gap, and those of a later release. A gap arises
- * if the broker loses a save, and the worker or the adapter does not know `Commit.continues`.
+ * Recognises the journals that cannot be replayed: those with a gap, and those of a later release. A gap
+ * arises if the broker loses a save, and the worker or the adapter does not know `Commit.continues`.
  *
  * @module
  */

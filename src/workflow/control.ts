@@ -3,7 +3,14 @@
  *
  * @module
  */
-import { MOST_SIGNALS_LENGTH, offers, supports, type BrokerQueue, type JobState, type PeekedJob } from "../broker.ts";
+import {
+  type BrokerQueue,
+  type JobState,
+  MOST_SIGNALS_LENGTH,
+  offers,
+  type PeekedJob,
+  supports,
+} from "../broker.ts";
 import { CHILD_HEADER, RUN_HEADER } from "../define/checked.ts";
 import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
@@ -13,14 +20,14 @@ import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../job/saved.ts";
 import type { Control, ControlAction } from "../job/saved_run.ts";
 import { statusOf } from "../job/status.ts";
-import { sendSignal, type Signalled } from "../job/waits/signal.ts";
+import { type Signalled, sendSignal } from "../job/waits/signal.ts";
 import { newest } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
 import { Cancellation, progressOf } from "./cancellation.ts";
-import { entriesOf, runOf, type RunDetails, type RunStatus } from "./journal/details.ts";
+import { entriesOf, type RunDetails, type RunStatus, runOf } from "./journal/details.ts";
 import { Journal } from "./journal/journal.ts";
-import { controlValue, controlsIn } from "./journal/signals.ts";
+import { controlsIn, controlValue } from "./journal/signals.ts";
 import { listAsReady, listRequested } from "./list/outside_changes.ts";
 import { withItsRecords } from "./list/removal.ts";
 

@@ -245,7 +245,7 @@ export class RunText {
     this.#emptyJournal();
   }
 
-  /** Empties the journal, but keeps its name, so new pages replace the old. Call only just before a verdict. */
+  /** Empties the journal, but keeps its name, so new pages replace the old. Call just before a verdict. */
   truncate(): void {
     this.#change({ pages: undefined, parts: undefined, tail: undefined, pageBytes: undefined });
     this.#emptyJournal();

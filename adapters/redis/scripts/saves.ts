@@ -6,8 +6,8 @@
  * the JSON of a text. A slot alone drops the texts before it. Scripts only look for such lists once the
  * queue's field `appends` is set.
  *
- * Reading the list for `Commit.continues` would cost each save a command. So a save returns the list's length,
- * and the next one of that lease brings it back. A shorter list has lost writes.
+ * Reading the list for `Commit.continues` would cost each save a command. So a save returns the list's
+ * length, and the next one of that lease brings it back. A shorter list has lost writes.
  *
  * @module
  */

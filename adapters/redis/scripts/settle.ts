@@ -26,7 +26,7 @@ import { lua } from "./lua.ts";
  * - `#` and a number, without an argument: the job's id stays taken for at least so many milliseconds.
  * - `@` and a number, without an argument: `Commit.seen`.
  * - `=`: the JSON of `Commit.continues`.
- * - `^` and a number, without an argument: the length that the lease's last save has returned. See `saves.ts`.
+ * - `^` and a number, without an argument: the length that the lease's last save returned. See `saves.ts`.
  * - `>`, without an argument: the job of a retry keeps its key's turn.
  * - `!`, without an argument: the text is only saved if the follow-ups can be added.
  * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,

@@ -1,5 +1,5 @@
 /**
- * Two real Redis servers and three sentinels. The replica gets each write late, so a failover loses the newest.
+ * Two Redis servers and three sentinels. The replica gets each write late, so a failover loses the newest.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { caughtUp, send } from "../../support/redis_groups.ts";
 import { type RedisServer, startRedis } from "../../support/redis_server.ts";
 import { until } from "../../support/until.ts";
 
-/** Starts a server behind a port that delays what it sends to a replica. `lost` gets the rest at its death. */
+/** Starts a server behind a port that delays what it sends to a replica. `lost` gets the undelivered rest. */
 async function startNode(lagMs: number, lost: string[]) {
   const front = createServer((client) => {
     const back = connect(server.port, "127.0.0.1");
