@@ -19,7 +19,10 @@ export const UNIQUE_HEADER = "eddy_unique";
 export const NO_UNIQUE_RUNS =
   "a run keeps its id until it has ended. Use unique on a plain job that enqueues the run";
 
-/** The job's parent is a run. Its failure is final for that run, so only the run can redrive it. */
+/**
+ * The job's parent is a run. Its failure is final for that run, so only the run can redrive it. The value is
+ * the run's generation. See `workflow/keys.ts`.
+ */
 export const CHILD_HEADER = "eddy_child";
 
 /** A run has enqueued the job. If the job is a run too, its idempotency keys follow from this value. */

@@ -13,6 +13,7 @@ import { readSaved } from "../job/saved.ts";
 import { entriesOf } from "./journal/details.ts";
 import { Journal } from "./journal/journal.ts";
 import { controlValue, hasCancel } from "./journal/signals.ts";
+import { generationOf } from "./keys.ts";
 
 /** If a run has more children in one queue, they are held instead. That takes two requests for all. */
 const MAX_SIGNALLED = 500;
@@ -28,6 +29,7 @@ interface CancelProgress {
   /** True if a worker has it, and has stored no cancel. It may then still enqueue jobs. */
   readonly isUnaware: boolean;
   readonly children: readonly JobRef[];
+  readonly generation: string;
 }
 
 export async function progressOf(queue: BrokerQueue, job: PeekedJob): Promise<CancelProgress> {
@@ -38,6 +40,7 @@ export async function progressOf(queue: BrokerQueue, job: PeekedJob): Promise<Ca
     isCancelled: hasHalted || hasCancel(job.signals ?? []),
     isUnaware: job.state === "held" && !hasHalted,
     children: journal.children.map(({ queue = "", id = "" }) => ({ queue, id })),
+    generation: generationOf(journal),
   };
 }
 
@@ -67,7 +70,10 @@ export class Cancellation {
   }
 
   /** Call when a run has its cancel. */
-  async passOn(target: ControlTarget, { job, isUnaware, children }: CancelProgress): Promise<void> {
+  async passOn(
+    target: ControlTarget,
+    { job, isUnaware, children, generation }: CancelProgress,
+  ): Promise<void> {
     const { queue: own, platform } = target;
     this.mayGoOn ||= isUnaware;
     for (const [name, some] of Map.groupBy(children, ({ queue }) => queue)) {
@@ -83,7 +89,8 @@ export class Cancellation {
       } else {
         // The hold may end before the run gets a worker, and does not reach grandchildren.
         this.mayGoOn = true;
-        await setHold(theirs, { of: `parent ${own.name}|${job.id}`, until: platform.wallNow() + HOLD_MS });
+        const of = `parent ${own.name}|${job.id} ${generation}` as const;
+        await setHold(theirs, { of, until: platform.wallNow() + HOLD_MS });
       }
     }
   }

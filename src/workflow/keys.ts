@@ -45,6 +45,11 @@ export function idempotencyKeyOf(journal: Journal, call: Call, runId: string): s
   return derive([journal.seed, round, kind, name, count]);
 }
 
+/** Returns a text that tells the run from its restarts, and from other runs with its id. */
+export function generationOf({ seed, round }: Journal): string {
+  return hashOf(`${seed} ${round}`);
+}
+
 /** Returns the id for a call's job. A child that replaces another after a `resume` gets the next one. */
 export function jobIdOf(journal: Journal, call: Call, runId: string): string {
   let id = derive([idempotencyKeyOf(journal, call, runId)]);

@@ -59,7 +59,7 @@ export class RunOutbox {
   }
 
   /** Returns the job's id, which is `seed` unless the function has chosen one. */
-  add({ kind }: Call, planned: OutboxJob, seed: string): string {
+  add({ kind }: Call, planned: OutboxJob, seed: string, generation: string): string {
     const { queue } = planned;
     const job = withHeader(
       planned.job.dedupe ? planned.job : { ...planned.job, id: seed },
@@ -68,7 +68,7 @@ export class RunOutbox {
     );
     const parent = `${this.#context.queue.name}|${this.#delivery.id}`;
     const { name, dedupeWindowMs } = queue;
-    const child = withHeader(withHeader(job, PARENT_HEADER, parent), CHILD_HEADER, "1");
+    const child = withHeader(withHeader(job, PARENT_HEADER, parent), CHILD_HEADER, generation);
     const sent = withEntry(name, kind === "child" ? child : job);
     this.#jobs.push({
       queue: name,

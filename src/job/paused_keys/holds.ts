@@ -5,7 +5,7 @@
  * @module
  */
 import { type Delivery, offers, PARENT_HEADER } from "../../broker.ts";
-import { TAGS_HEADER } from "../../define/checked.ts";
+import { CHILD_HEADER, TAGS_HEADER } from "../../define/checked.ts";
 import type { ControlTarget } from "../control_target.ts";
 import { isRun } from "../saved.ts";
 import { changePauses } from "./changes.ts";
@@ -24,8 +24,8 @@ export async function setHold({ queue, platform }: ControlTarget, hold: Hold): P
 
 /** Returns the values of `Hold.of` that apply to a job, except that for its key. */
 export function holdNamesOf(job: Pick<Delivery, "headers" | "saved">): string[] {
-  const { [TAGS_HEADER]: tags, [PARENT_HEADER]: parent } = job.headers;
+  const { [TAGS_HEADER]: tags, [PARENT_HEADER]: parent, [CHILD_HEADER]: generation } = job.headers;
   const names = tags?.split(" ").map((tag) => `tag ${tag}`) ?? [];
-  // Nobody releases the hold of a parent, so it spares the children that may have work to undo.
-  return parent === undefined || isRun(job) ? names : [...names, `parent ${parent}`];
+  // Nobody releases the hold of a parent. So it spares children with work to undo, and those of a restart.
+  return parent === undefined || isRun(job) ? names : [...names, `parent ${parent} ${generation}`];
 }

@@ -224,6 +224,18 @@ describe("the queued descendants of a cancelled run", () => {
     expect([undone.length, (await jobs.find(parents, "p"))?.run?.status]).toEqual([40, "cancelled"]);
   });
 
+  test.each([{}, { from: "seat" }])(
+    "leave no hold for the children of a restart with %j",
+    async (options) => {
+      const { platform, jobs, work, invocation, seen, mails, children, parents } = await waiting(20);
+      await platform.run(invocation().cancel(parents, "p"));
+      await work(20_000, mails, children, parents);
+      await jobs.restart(parents, "p", options);
+      await work(1_000, mails, children, parents);
+      expect([seen.includes("mail"), (await jobs.find(parents, "p"))?.run?.status]).toEqual([true, "done"]);
+    },
+  );
+
   test("count as work that may be left while they are only held", async () => {
     const { cancelOnFreePlan, work, seen, mails, parents } = await waiting(20);
     expect((await cancelOnFreePlan({ queue: parents, key: "ada" })).isIncomplete).toBe(true);
