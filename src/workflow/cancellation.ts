@@ -9,11 +9,12 @@ import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
-import { readSaved } from "../job/saved.ts";
+import { readSaved, type Saved } from "../job/saved.ts";
 import { entriesOf } from "./journal/details.ts";
+import { isMessage, starterIn, unreadIn, withEarly } from "./journal/inbox.ts";
 import { Journal } from "./journal/journal.ts";
 import { controlValue, hasCancel } from "./journal/signals.ts";
-import { generationOf } from "./keys.ts";
+import { beginning, generationOf } from "./keys.ts";
 
 /** If a run has more children in one queue, they are held instead. That takes two requests for all. */
 const MAX_SIGNALLED = 500;
@@ -26,30 +27,35 @@ interface CancelProgress {
   readonly job: PeekedJob;
   /** True if it has the signal, or its worker has stored the cancel. */
   readonly isCancelled: boolean;
-  /** True if a worker has it, and has stored no cancel. It may then still enqueue jobs. */
-  readonly isUnaware: boolean;
+  /** True if its worker may not know of the cancel yet, or a message will begin its next run. */
+  readonly mayGoOn: boolean;
   readonly children: readonly JobRef[];
   readonly generation: string;
 }
 
 export async function progressOf(queue: BrokerQueue, job: PeekedJob): Promise<CancelProgress> {
-  const journal = await journalOf(queue, job);
+  const saved = readSaved(job.saved);
+  const messages = withEarly(saved, job.signals ?? []).filter(isMessage);
+  const kind = job.state === "delayed" && !saved.listed && saved.awaits?.[0]?.kind;
+  // Its journal would show neither children nor a cancel.
+  const isIdle = (kind === "sleep" || kind === "signal") && messages.length === 0;
+  const journal = isIdle ? new Journal([]) : await journalOf(queue, saved);
+  const hasNextRun = starterIn(journal, unreadIn(journal, messages)) !== undefined;
   const hasHalted = journal.halt?.reason === "cancelled" && !journal.isFinished;
   return {
     job,
     isCancelled: hasHalted || hasCancel(job.signals ?? []),
-    isUnaware: job.state === "held" && !hasHalted,
+    mayGoOn: (job.state === "held" && !hasHalted) || hasNextRun,
     children: journal.children.map(({ queue = "", id = "" }) => ({ queue, id })),
     generation: generationOf(journal),
   };
 }
 
-/** Returns an empty journal if the stored one is damaged, or would show neither children nor a cancel. */
-async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<Journal> {
-  const saved = readSaved(job.saved);
-  const kind = job.state === "delayed" && !saved.listed && saved.awaits?.[0]?.kind;
+/** Returns an empty journal if the stored one is damaged. */
+async function journalOf(queue: BrokerQueue, saved: Saved): Promise<Journal> {
+  if (saved.run === undefined) return new Journal([beginning(0, "", saved.inherits)]);
   try {
-    return new Journal(kind === "sleep" || kind === "signal" ? [] : await entriesOf(queue, saved));
+    return new Journal(await entriesOf(queue, saved));
   } catch (error) {
     if (error instanceof BrokerError) throw error;
     return new Journal([]);
@@ -70,12 +76,9 @@ export class Cancellation {
   }
 
   /** Call when a run has its cancel. */
-  async passOn(
-    target: ControlTarget,
-    { job, isUnaware, children, generation }: CancelProgress,
-  ): Promise<void> {
+  async passOn(target: ControlTarget, { job, mayGoOn, children, generation }: CancelProgress): Promise<void> {
     const { queue: own, platform } = target;
-    this.mayGoOn ||= isUnaware;
+    this.mayGoOn ||= mayGoOn;
     for (const [name, some] of Map.groupBy(children, ({ queue }) => queue)) {
       const queue = name === own.name ? own : await this.#open(target, name);
       if (queue === undefined) continue;

@@ -162,6 +162,39 @@ describe("work may be left", () => {
   });
 });
 
+describe("a run that was started with again", () => {
+  async function started(messages: number, isBegun = true) {
+    const one = world();
+    const digests = queue("digests").workflow((run) => run.sleep("rest", "1h"));
+    const start = { body: null, again: true, key: "ada" };
+    for (let n = 0; n < messages; n += 1) await one.jobs.send(digests, "r", "comment", n, { start });
+    if (isBegun) await one.work(1_000, digests);
+    const cancel = () => one.platform.run(one.far.bulk("cancel", { queue: digests, key: "ada" }));
+    const status = async () => (await one.jobs.find(digests, "r"))?.run?.status;
+    return { ...one, digests, cancel, status };
+  }
+
+  test.each([true, false])("is work that is left if a message begins its next run (%p)", async (isBegun) => {
+    for (const [messages, isIncomplete, after] of [
+      [1, undefined, "cancelled"],
+      [2, true, "sleeping"],
+    ] as const) {
+      const { work, digests, cancel, status } = await started(messages, isBegun);
+      expect((await cancel()).isIncomplete).toBe(isIncomplete);
+      await work(1_000, digests);
+      expect(await status()).toBe(after);
+    }
+  });
+
+  test("ends with its next run while a worker is there", async () => {
+    const { platform, start, digests, cancel, status } = await started(2);
+    await start(digests);
+    expect((await cancel()).isIncomplete).toBeUndefined();
+    await platform.pass(1_000);
+    expect(await status()).toBe("cancelled");
+  });
+});
+
 test("a cancelled run does not enqueue the job that its function begins with", async () => {
   const { jobs, work } = world();
   const mails = queue("mails");
