@@ -71,7 +71,7 @@ export {
 // Lists of jobs and runs, and how both are shown
 
 export { describeNotUndone } from "./define/failed_job.ts";
-export { ACTS_ON, FAILING, groupFailures, isStop, withPage } from "./job/list/types.ts";
+export { ACTS_ON, endsKey, FAILING, groupFailures, isStop, withPage } from "./job/list/types.ts";
 export { STATUSES } from "./job/status.ts";
 export { actOnPage, BULK_CURSOR } from "./producer/bulk.ts";
 export { PAGE_CURSOR } from "./producer/job_pages.ts";

@@ -101,11 +101,11 @@ export class QueueRegistry {
     return { broker: this.broker, queue: await this.open(name), platform: this.#platform, isWorkflow };
   }
 
-  /** Returns the named queue, or else all that may have a workflow. */
-  async workflows(named: string | undefined): Promise<ControlTarget[]> {
+  /** Returns the named queue, or else all that may have a workflow. `withPlain` adds the worker's others. */
+  async workflows(named: string | undefined, withPlain = false): Promise<ControlTarget[]> {
     assertHasWorkflows(this.broker);
     const own = this.#definition?.queues.flatMap(({ handler }) =>
-      handler.workflow ? handler.queue.name : [],
+      handler.workflow || withPlain ? handler.queue.name : [],
     );
     const others = async (): Promise<readonly string[]> =>
       own ? (await this.others()).map(({ queue }) => queue.name) : allQueueNames(this.broker);

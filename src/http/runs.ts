@@ -5,7 +5,7 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { ACTS_ON, actOnPage, BULK_CURSOR, CURSOR, FILTER, listRuns } from "../internal.ts";
+import { ACTS_ON, actOnPage, BULK_CURSOR, CURSOR, endsKey, FILTER, listRuns } from "../internal.ts";
 import type { BulkAction, RunFilter } from "../mod.ts";
 import { oneOf, options, wholeText } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
@@ -43,9 +43,8 @@ export function runRoutes(registry: QueueRegistry): Hono {
     routes.post(`/runs/${action}`, async (c) => {
       assertNoParameters(c, "The filter is JSON in the request's body");
       const { cursor, ...filter } = await jsonOptionsOf(c.req.raw, RUN_ACTION_OPTIONS);
-      const targets = await registry.workflows(filter.queue);
-      // The dashboard confirms an action by the runs that it lists. So plain jobs need their queue's name.
-      const scope = filter.queue === undefined ? "runs" : "named";
+      const scope = filter.queue !== undefined ? "named" : endsKey(action, filter) ? "all" : "runs";
+      const targets = await registry.workflows(filter.queue, scope === "all");
       return c.json(
         await actOnPage(targets, action, filter, { limit: 50, cursor }, scope).catch(refuseOption),
       );

@@ -210,6 +210,8 @@ export interface SavedRun {
   readonly reason?: string | undefined;
   /** True if a `resume` of the failed run would only repeat undos. */
   readonly hasFailedUndo?: boolean | undefined;
+  /** True once it has stored a cancel. It then only undoes its work. */
+  readonly isCancelling?: boolean | undefined;
   /** Since when it is blocked. */
   readonly blockedAt?: number | undefined;
   /** The hash of the function that has broken a rule. It is not called again unasked. */

@@ -91,19 +91,21 @@ async function afterSearch(platform: ControlTarget["platform"], stop: Stop): Pro
 async function changeHolds(
   targets: readonly ControlTarget[],
   platform: ControlTarget["platform"],
-  { key, tag = "" }: RunFilter,
+  { key, tag, since, until }: RunFilter,
   stop: Stop,
 ): Promise<BulkPage> {
   const { phase, id, heldUntil, searched, needed } = stop;
-  const of: Hold["of"] = key === undefined ? `tag ${storedId(tag)}` : `key ${storedId(key)}`;
-  const hold = { of, by: id, until: phase === "hold" ? heldUntil : 0 };
+  const of: Hold["of"] = key === undefined ? `tag ${storedId(tag ?? "")}` : `key ${storedId(key)}`;
+  const isComplete = searched >= needed && targets.every(({ queue }) => offers(queue, "records"));
+  // If nothing is left to hold, the holds of interrupted calls go too.
+  const hasEndedAll = isComplete && (since ?? until ?? (key && tag)) === undefined;
+  const hold = { of, by: hasEndedAll ? undefined : id, until: phase === "hold" ? heldUntil : 0 };
   const from = Number(stop.place);
   const to = from + Math.ceil(platform.limits.requests / REQUESTS_PER_HOLD);
   await Promise.all(targets.slice(from, to).map((target) => setHold(target, hold)));
   const none = { changed: 0, refused: [] };
   if (to < targets.length) return { ...none, cursor: cursorOf({ ...stop, place: String(to) }) };
   if (phase === "hold") return { ...none, cursor: cursorOf({ ...stop, place: "", phase: "search" }) };
-  const isComplete = searched >= needed && targets.every(({ queue }) => offers(queue, "records"));
   return isComplete ? none : { ...none, isIncomplete: true };
 }
 

@@ -40,7 +40,7 @@ export class FailureLog {
       case "finished":
         return this.#finished(event);
       case "lost":
-        return this.#log("warn", "The lease was lost; the job will run again", {
+        return this.#log("warn", "The lease was lost; the job may run again", {
           queue: event.queue,
           job: event.jobId,
           started: event.started,

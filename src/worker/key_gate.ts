@@ -3,18 +3,26 @@
  *
  * @module
  */
-import type { BrokerQueue, ClaimReply, Delivery, RecordQueue, Verdict } from "../broker.ts";
+import {
+  ANY_SIGNAL,
+  type BrokerQueue,
+  type ClaimReply,
+  type Delivery,
+  type RecordQueue,
+  type Verdict,
+} from "../broker.ts";
 import type { PauseKeyOptions } from "../define/job.ts";
 import { type KnownPauses, pauseKey } from "../job/paused_keys/changes.ts";
-import { holdNamesOf } from "../job/paused_keys/holds.ts";
+import { parentHoldsOf, tagHoldsOf } from "../job/paused_keys/holds.ts";
 import { type Blocker, endOfHolds, markOf, PAUSES, readPauses, stampOf } from "../job/paused_keys/store.ts";
+import { readSaved } from "../job/saved.ts";
 import { type Send, withDeadline } from "../util/async.ts";
-import { hasCancel } from "../workflow/journal/signals.ts";
+import { controlValue, hasCancel } from "../workflow/journal/signals.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 
 const NONE: KnownPauses = { mark: "", ends: new Map(), holds: [] };
 const BACK_IN_LINE: Verdict = { kind: "retry", delayMs: 0, isFree: true, keepsTurn: false };
-/** Nothing wakes a job that is held for its tag or its parent, so it returns after this many milliseconds. */
+/** The release of a hold does not wake the jobs of a tag, so they return after this many milliseconds. */
 const HELD_DELAY_MS = 5_000;
 
 type KeyGateDeps = HandlerRunnerDeps & { readonly queue: BrokerQueue };
@@ -62,37 +70,52 @@ export class KeyGate {
   putBack(now: number): void {
     const { ends, holds } = this.#known;
     if (ends.size + holds.length === 0) return;
-    const { platform, state, context } = this.#deps;
+    const { platform, state } = this.#deps;
     const wallNow = platform.wallNow();
-    // A cancelled job only ends, and its undos must not wait.
-    const heldUntil = ({ signals = [] }: Delivery, names: readonly string[]): number =>
-      hasCancel(signals) ? 0 : endOfHolds(holds, names);
-    const keyEnd = (delivery: Delivery): number =>
-      delivery.key === undefined
-        ? 0
-        : Math.max(ends.get(delivery.key) ?? 0, heldUntil(delivery, [`key ${delivery.key}`]));
-    const jobs = [...state.lastChances, ...state.waiting].filter(
-      ({ delivery }) => Math.max(keyEnd(delivery), heldUntil(delivery, holdNamesOf(delivery))) > wallNow,
-    );
+    const blocked = new Set<string>();
+    const verdictOf = (delivery: Delivery): Verdict | undefined => {
+      const { id, key = "", attempt, signals = [], saved } = delivery;
+      const heldUntil = (names: readonly string[]): number => {
+        const end = endOfHolds(holds, names);
+        // A cancelled job only ends, and its undos must not wait.
+        return end <= wallNow || hasCancel(signals) || readSaved(saved).isCancelling ? 0 : end;
+      };
+      const until = Math.max(ends.get(key) ?? 0, heldUntil([`key ${key}`]));
+      if (heldUntil(parentHoldsOf(delivery)) > 0) return this.#withOwnCancel(delivery);
+      if (until <= wallNow)
+        return heldUntil(tagHoldsOf(delivery)) > 0 ? this.#untilSignal(delivery) : undefined;
+      if (blocked.has(key)) return BACK_IN_LINE;
+      blocked.add(key);
+      return blocking(
+        { id, key, until, stamp: stampOf(delivery, attempt - 1) },
+        platform.randomId(),
+        wallNow,
+      );
+    };
+    const jobs = [...state.lastChances, ...state.waiting].filter((job) => {
+      const verdict = verdictOf(job.delivery);
+      if (verdict !== undefined) state.addVerdict(job, verdict, now);
+      return verdict !== undefined;
+    });
     state.unqueue(jobs);
     state.taken -= jobs.length;
-    const blocked = new Set<string>();
-    for (const job of jobs) {
-      const { id, key = "", attempt } = job.delivery;
-      const blocker = { id, key, until: keyEnd(job.delivery), stamp: stampOf(job.delivery, attempt - 1) };
-      if (blocker.until <= wallNow) {
-        // A drain must not spend its requests on waiting for it.
-        const delayMs = Math.max(HELD_DELAY_MS, context.budget?.unawaitedDelayMs ?? 0);
-        state.addVerdict(job, { kind: "retry", delayMs, isFree: true }, now);
-        continue;
-      }
-      state.addVerdict(
-        job,
-        blocked.has(key) ? BACK_IN_LINE : blocking(blocker, platform.randomId(), wallNow),
-        now,
-      );
-      blocked.add(key);
-    }
+  }
+
+  /** Puts a job back until its cancel comes. A drain must not spend its requests on waiting for that. */
+  #untilSignal({ signals = [] }: Delivery): Verdict {
+    const delayMs = Math.max(HELD_DELAY_MS, this.#deps.context.budget?.unawaitedDelayMs ?? 0);
+    const wait = { names: [ANY_SIGNAL], seen: signals.length, children: [], keepsChildren: true };
+    return { kind: "retry", delayMs, isFree: true, wait };
+  }
+
+  /** The child of a cancelled run sends itself the cancel that its parent would send. */
+  #withOwnCancel(delivery: Delivery): Verdict {
+    const { platform, state } = this.#deps;
+    const value = controlValue({ id: platform.randomId(), action: "cancel" });
+    return {
+      ...this.#untilSignal(delivery),
+      messages: [{ queue: state.name, id: delivery.id, kind: "answer", value }],
+    };
   }
 
   readonly #send: Send = (verb, call) => {
@@ -102,7 +125,7 @@ export class KeyGate {
 }
 
 function mayHaveToWait(delivery: Delivery): boolean {
-  return delivery.key !== undefined || holdNamesOf(delivery).length > 0;
+  return delivery.key !== undefined || tagHoldsOf(delivery).length + parentHoldsOf(delivery).length > 0;
 }
 
 function blocking(blocker: Blocker, version: string, wallNow: number): Verdict {

@@ -8,7 +8,7 @@ import type { BrokerQueue, JobRef, PeekedJob } from "../broker.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
+import { CHILDREN_HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
 import { readSaved, type Saved } from "../job/saved.ts";
 import { entriesOf } from "./journal/details.ts";
 import { isMessage, starterIn, unreadIn, withEarly } from "./journal/inbox.ts";
@@ -90,10 +90,10 @@ export class Cancellation {
         while (some.length > 0)
           await Promise.all(some.splice(0, AT_ONCE).map(({ id }) => this.#cancelChild(theirs, id)));
       } else {
-        // The hold may end before the run gets a worker, and does not reach grandchildren.
+        // The hold reaches neither grandchildren nor the children that are running.
         this.mayGoOn = true;
         const of = `parent ${own.name}|${job.id} ${generation}` as const;
-        await setHold(theirs, { of, until: platform.wallNow() + HOLD_MS });
+        await setHold(theirs, { of, until: platform.wallNow() + CHILDREN_HOLD_MS });
       }
     }
   }

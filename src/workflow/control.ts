@@ -27,7 +27,7 @@ import { didYouMean, isPlain } from "../util/validate.ts";
 import { Cancellation, progressOf } from "./cancellation.ts";
 import { entriesOf, type RunDetails, type RunStatus, runOf } from "./journal/details.ts";
 import { Journal } from "./journal/journal.ts";
-import { controlsIn, controlValue } from "./journal/signals.ts";
+import { controlsIn, controlValue, hasCancel } from "./journal/signals.ts";
 import { listAsReady, listRequested } from "./list/outside_changes.ts";
 import { withItsRecords } from "./list/removal.ts";
 
@@ -68,6 +68,8 @@ export async function cancelJob(
     if (changed.was === "done" || changed.was === "dead") return changed;
     const known = cancellation.isRepeat ? await progressOf(queue, run.job) : undefined;
     if (known?.isCancelled) {
+      // A hold may have put it back before the cancel came. It would block its key's line.
+      if (changed.was === "delayed" && hasCancel(run.job.signals ?? [])) await queue.runNow?.(run.job.id);
       await cancellation.passOn(target, known);
       return { ...changed, run: "cancelled" };
     }

@@ -166,6 +166,8 @@ export class RunText {
     this.bytes += byteLength(line);
     // The last worker may have published text that was never saved.
     if (this.fields.stream && !this.#hasOwnDraft) this.#beginDraft();
+    if (entry.type === "halt" && entry.reason === "cancelled") this.set({ isCancelling: true });
+    if (entry.type === "rewind" && this.fields.isCancelling) this.set({ isCancelling: false });
     this.#change();
     const mostInline = Math.min(this.fields.stream ? MAX_INLINE_IN_STREAM : MAX_INLINE, roomBytes / 4);
     if (canAppend && !isPaged && this.bytes <= mostInline) {

@@ -60,7 +60,7 @@ with its zone, or Unix milliseconds.
       const counted = await countRuns(at, action, filter);
       if (flags.yes) return await act(at, action, counted);
       const words = confirmingWords(queues, flags, counted.filter).map(shellWord);
-      printPlan(at, action, counted.count, `${context.shell.start.any} runs ${words.join(" ")}`);
+      printPlan(at, action, counted, `${context.shell.start.any} runs ${words.join(" ")}`);
       return 0;
     });
   },

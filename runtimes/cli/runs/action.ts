@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ACTS_ON, isStop, withPage } from "../../../src/internal.ts";
+import { ACTS_ON, endsKey, isStop, withPage } from "../../../src/internal.ts";
 import type { BulkAction, BulkPage, BulkResult, RunFilter } from "../../../src/mod.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED } from "../command.ts";
@@ -15,7 +15,7 @@ interface CountedRuns {
   readonly count: number;
   /** The queues of the counted runs. */
   readonly queues: ReadonlySet<string>;
-  /** The filter without runs that are newer than the counted ones. A stop takes those too. */
+  /** The filter without runs that are newer than the counted ones, unless the action takes all work. */
   readonly filter: RunFilter;
 }
 
@@ -38,15 +38,26 @@ export async function countRuns(
   return {
     count,
     queues,
-    filter: isStop(action, filter) ? filter : { ...filter, until: Math.floor(newest) + 1 },
+    filter: takesAll(action, filter) ? filter : { ...filter, until: Math.floor(newest) + 1 },
   };
 }
 
+/** True if the action also takes work that was not counted: successors, or plain jobs. */
+function takesAll(action: BulkAction, filter: RunFilter): boolean {
+  return isStop(action, filter) || endsKey(action, filter);
+}
+
+function planOf(action: BulkAction, { count, filter }: CountedRuns): string {
+  return `${counted(count, "run")} to ${action}${endsKey(action, filter) ? ", and the key's plain jobs" : ""}`;
+}
+
 /** @param command the command line that carries the action out. */
-export function printPlan({ io, json }: RunsContext, action: BulkAction, count: number, command: string) {
-  if (json) io.out(printableJson({ action, count, command: count === 0 ? undefined : command }));
-  else if (count === 0) io.out(`No runs to ${action}`);
-  else io.out(`${counted(count, "run")} to ${action}. Nothing has changed yet. To go on:\n${command}`);
+export function printPlan({ io, json }: RunsContext, action: BulkAction, runs: CountedRuns, command: string) {
+  const { count, filter } = runs;
+  const isEmpty = count === 0 && !endsKey(action, filter);
+  if (json) io.out(printableJson({ action, count, command: isEmpty ? undefined : command }));
+  else if (isEmpty) io.out(`No runs to ${action}`);
+  else io.out(`${planOf(action, runs)}. Nothing has changed yet. To go on:\n${command}`);
 }
 
 /** A worker carries out the first three. */
@@ -63,13 +74,13 @@ const DONE: Readonly<Record<BulkAction, string>> = {
 export async function act(
   { store, io, json }: RunsContext,
   action: BulkAction,
-  { count, queues, filter }: CountedRuns,
+  runs: CountedRuns,
 ): Promise<number> {
-  if (!json) io.out(`${counted(count, "run")} to ${action}`);
+  const { count, queues, filter } = runs;
+  if (!json) io.out(planOf(action, runs));
   let all: BulkResult = { changed: 0, refused: [] };
   try {
-    // A successor may be in a queue that had no run when they were counted.
-    for (const queue of isStop(action, filter) ? store.wholeQueues : queues) {
+    for (const queue of takesAll(action, filter) ? store.wholeQueues : queues) {
       let page: BulkPage | undefined;
       do {
         page = await store.act(action, { ...filter, queue }, page?.cursor);
@@ -82,7 +93,7 @@ export async function act(
     throw error;
   } finally {
     const { changed, refused, isIncomplete } = all;
-    const text = `${DONE[action]} ${counted(changed, "run")}, ${refused.length} refused`;
+    const text = `${DONE[action]} ${counted(changed, endsKey(action, filter) ? "job" : "run")}, ${refused.length} refused`;
     io.out(json ? printableJson({ action, count, ...all }) : text);
     for (const { queue, id, reason } of refused) io.err(printable(`${queue} ${id}: ${reason}`));
     if (isIncomplete) io.err("Work may be left. Check that a worker is running, and repeat the command");

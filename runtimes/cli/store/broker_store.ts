@@ -16,6 +16,7 @@ import {
   clearQueue,
   current,
   deleteJob,
+  endsKey,
   findGroup,
   groupDetailsOf,
   listedJob,
@@ -94,7 +95,13 @@ export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, pla
         wholeQueues: [undefined],
         list: (filter, page) => listRuns(targets, filter, page),
         act: (action, filter, cursor) =>
-          actOnPage(targets, action, filter, { limit: RUNS_PER_ACTION, cursor }, "runs"),
+          actOnPage(
+            targets,
+            action,
+            filter,
+            { limit: RUNS_PER_ACTION, cursor },
+            endsKey(action, filter) ? "all" : "runs",
+          ),
       };
     },
     sizes: () =>

@@ -14,9 +14,11 @@ import {
   type PendingJob,
   supports,
 } from "../../broker.ts";
+import { TAGS_HEADER } from "../../define/checked.ts";
 import type { GroupOptions, QueueRef } from "../../define/enqueue_options.ts";
 import { TooLargeError } from "../../errors.ts";
 import { shownId } from "../../names.ts";
+import { ignoreRejection } from "../../util/async.ts";
 import { invalid, oneOf, options, validate } from "../../util/validate.ts";
 import { NO_MEMBERS, withHeader, writeCounts, writeMembership } from "../groups/headers.ts";
 import { changeSaved, toSavedFollowUp } from "../saved.ts";
@@ -74,6 +76,7 @@ export async function planEnqueue(
   if (size === 0) return { queue: whenDone.queue, jobs: [job] };
 
   const { name, dedupeWindowMs } = whenDone.queue;
+  if (TAGS_HEADER in last.headers && last.key === undefined) warnOfTags(target, name);
   const pending = toSavedFollowUp({ queue: name, job: { ...job, records: undefined }, dedupeWindowMs });
   assertCanGroup(target, queue.name, members, pending);
   const group = { id, ...policy, counts: { ...NO_MEMBERS, size }, whenDone: pending };
@@ -129,4 +132,15 @@ function storing(queue: string, jobs: readonly NewJob[], group: NewGroup): NewJo
 function carrying(jobs: readonly NewJob[], { id, whenDone }: NewGroup): NewJob[] {
   const saved = JSON.stringify(changeSaved({}, { group: { ...whenDone, group: { id, size: jobs.length } } }));
   return jobs.map((job) => ({ ...job, saved }));
+}
+
+/** The queues with a warning in the log. */
+const warned = new Set<string>();
+
+/** The last job of a group has no entry in the list of runs until it begins. */
+function warnOfTags({ log, platform }: EnqueueTarget, queue: string): void {
+  if (warned.has(queue)) return;
+  warned.add(queue);
+  const text = "A cancel by tag misses a whenDone run that has not begun. Give it a key, or cancel its group";
+  ignoreRejection((log ?? platform.log)?.("warn", text, { queue }));
 }

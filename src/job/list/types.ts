@@ -75,6 +75,13 @@ export function isStop(action: BulkAction, filter: Omit<RunFilter, "queue" | "si
   );
 }
 
+/** True if routes and commands take plain jobs too, also in queues that the caller has not named. */
+export function endsKey(action: BulkAction, filter: Omit<RunFilter, "queue" | "since" | "until">): boolean {
+  return (
+    filter.key !== undefined && filter.tag === undefined && (action === "delete" || isStop(action, filter))
+  );
+}
+
 export interface BulkRefusal {
   readonly queue: string;
   readonly id: string;

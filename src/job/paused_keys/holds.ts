@@ -7,25 +7,32 @@
 import { type Delivery, offers, PARENT_HEADER } from "../../broker.ts";
 import { CHILD_HEADER, TAGS_HEADER } from "../../define/checked.ts";
 import type { ControlTarget } from "../control_target.ts";
-import { isRun } from "../saved.ts";
 import { changePauses } from "./changes.ts";
 import type { Hold } from "./store.ts";
 
 /** How long a hold lasts, in milliseconds. A cancel with few requests goes on over several invocations. */
 export const HOLD_MS = 300_000;
+/** The same for the children of a cancelled run. Nobody releases that hold, and the run may be paused. */
+export const CHILDREN_HOLD_MS = 86_400_000;
 
-/** Adds a hold, or replaces its end. An end in the past releases it. Does nothing without records. */
+/**
+ * Adds a hold, or replaces its end. An end in the past releases it. Without `by`, it replaces the holds of
+ * all callers. Does nothing without records.
+ */
 export async function setHold({ queue, platform }: ControlTarget, hold: Hold): Promise<void> {
   if (!offers(queue, "records")) return;
   await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
-    pauses.holds = [...pauses.holds.filter(({ of, by }) => of !== hold.of || by !== hold.by), hold];
+    pauses.holds = [...pauses.holds.filter(({ of, by }) => of !== hold.of || by !== (hold.by ?? by)), hold];
   });
 }
 
-/** Returns the values of `Hold.of` that apply to a job, except that for its key. */
-export function holdNamesOf(job: Pick<Delivery, "headers" | "saved">): string[] {
-  const { [TAGS_HEADER]: tags, [PARENT_HEADER]: parent, [CHILD_HEADER]: generation } = job.headers;
-  const names = tags?.split(" ").map((tag) => `tag ${tag}`) ?? [];
-  // Nobody releases the hold of a parent. So it spares children with work to undo, and those of a restart.
-  return parent === undefined || isRun(job) ? names : [...names, `parent ${parent} ${generation}`];
+/** Returns the values of `Hold.of` for a job's tags. */
+export function tagHoldsOf({ headers }: Pick<Delivery, "headers">): string[] {
+  return headers[TAGS_HEADER]?.split(" ").map((tag) => `tag ${tag}`) ?? [];
+}
+
+/** Returns the value for a child's parent. The children of a restart have another generation. */
+export function parentHoldsOf({ headers }: Pick<Delivery, "headers">): string[] {
+  const { [PARENT_HEADER]: parent, [CHILD_HEADER]: generation } = headers;
+  return parent === undefined ? [] : [`parent ${parent} ${generation}`];
 }

@@ -38,7 +38,7 @@ export interface Hold {
   readonly of: `${"key" | "tag" | "parent"} ${string}`;
   readonly until: number;
   /** Names the caller that will release it. */
-  readonly by?: string;
+  readonly by?: string | undefined;
 }
 
 /** Keys and ids are in their stored form. Times are Unix milliseconds. */

@@ -9,6 +9,7 @@ import {
   type BulkResult,
   defineWorker,
   type HandledQueue,
+  jobFor,
   Producer,
   queue,
   type RunQuery,
@@ -108,6 +109,35 @@ describe("a hold", () => {
     if (when === "during") await pause();
     await jobs.bulk("cancel", query, { cursor });
     expect(await jobs.pausedKeys(mails)).toEqual([{ key: "ada", until: platform.wallNow() + 10_000 }]);
+  });
+
+  test("of an interrupted call ends with a complete repeat", async () => {
+    const { jobs, work, cutOff } = world();
+    const seen: unknown[] = [];
+    const notes = queue("mails").handle(({ body }) => void seen.push(body));
+    await cutOff(query);
+    await jobs.bulk("cancel", query);
+    await jobs.enqueue(notes, "new", { key: "ada" });
+    await work(1_000, notes);
+    expect(seen).toEqual(["new"]);
+  });
+
+  test.each(["key", "tag"])("by %s does not delay the undos of a run that it has put back", async (by) => {
+    const { platform, jobs, work, cutOff } = world();
+    const seen: string[] = [];
+    const runs = queue("runs").workflow(async (run) => {
+      await run.step("seat", () => {}, { undo: () => seen.push("undo") });
+      await run.sleep("rest", "2s");
+    });
+    const own = { queue: runs, [by]: "ada" };
+    await jobs.enqueue(runs, null, { key: "ada", tags: ["ada"] });
+    await work(1_000, runs);
+    await cutOff(own);
+    await work(2_000, runs);
+    // With `until`, the first hold stays.
+    await platform.run(jobs.bulk("cancel", { ...own, until: platform.wallNow() }));
+    await work(1_000, runs);
+    expect(seen).toEqual(["undo"]);
   });
 
   test("outlasts a resume, and then frees the jobs that the cancel has not selected", async () => {
@@ -269,6 +299,37 @@ describe("the queued descendants of a cancelled run", () => {
     },
   );
 
+  test("do not begin while their parent's key is paused", async () => {
+    const { platform, jobs, work, invocation, seen, mails, children, parents } = await waiting(20);
+    await jobs.pauseKey(parents, "ada");
+    await platform.run(invocation().cancel(parents, "p"));
+    await platform.pass(2 * HOLD_MS);
+    await work(20_000, mails, children, parents);
+    expect([seen.includes("mail"), await jobs.counts(mails)]).toEqual([false, NONE]);
+  });
+
+  test("end under that hold, also if they have begun, and their parent ends under its key's", async () => {
+    const { platform, jobs, work, invocation, cutOff } = world();
+    const seen: string[] = [];
+    const children = queue("children").workflow(async (run) => {
+      await run.step("draft", () => {}, { undo: () => seen.push("undo") });
+      await run.sleep("rest", "10s");
+      await run.step("send", () => seen.push("send"));
+    });
+    const parents = queue("parents").workflow(async (run) => {
+      await run.step("seat", () => {}, { undo: () => seen.push("undo seat") });
+      await Promise.all(Array.from({ length: 20 }, () => run.invoke("child", children, null)));
+    });
+    await jobs.enqueue(parents, null, { id: "p", key: "ada" });
+    await work(1_000, parents, children);
+    await cutOff({ queue: parents, key: "ada" });
+    await platform.run(invocation().cancel(parents, "p"));
+    await work(1_000, parents);
+    await work(20_000, children);
+    await work(1_000, parents);
+    expect(seen).toEqual([...Array(20).fill("undo"), "undo seat"]);
+  });
+
   test("count as work that may be left while they are only held", async () => {
     const { cancelOnFreePlan, work, seen, mails, parents } = await waiting(20);
     expect((await cancelOnFreePlan({ queue: parents, key: "ada" })).isIncomplete).toBe(true);
@@ -301,4 +362,38 @@ test("bulk deletes the dead letters of one key, and nothing else", async () => {
   });
   for (const one of [mails, runs]) expect(await jobs.counts(one)).toEqual({ ...NONE, delayed: 1, failed: 1 });
   expect((await jobs.list({ state: "failed" })).runs).toMatchObject([{ key: "bob" }]);
+});
+
+test("the routes cancel and delete the plain jobs of a key, without the name of their queue", async () => {
+  const { platform, broker, jobs, work } = world();
+  const mails = queue("mails").handle(() => fail(), { maxAttempts: 1 });
+  for (const key of ["ada", "bob"])
+    for (const delay of [0, "1d"] as const) await jobs.enqueue(mails, null, { key, delay });
+  await work(1_000, mails);
+  const api = createApp({
+    broker,
+    platform,
+    definition: defineWorker({ queues: [mails] }),
+    requireToken: false,
+  });
+  for (const action of ["cancel", "delete"])
+    for (let page = { cursor: undefined }, isFirst = true; isFirst || page.cursor; isFirst = false) {
+      const body = JSON.stringify({ key: "ada", cursor: page.cursor });
+      const headers = { "content-type": "application/json" };
+      page = await (await api.request(`/v1/runs/${action}`, { method: "POST", body, headers })).json();
+    }
+  expect(await jobs.counts(mails)).toEqual({ ...NONE, delayed: 1, failed: 1 });
+});
+
+test("a whenDone run that only its tag could cancel gets one warning", async () => {
+  const { platform, broker } = world();
+  const warnings: string[] = [];
+  const log = (_, text) => warnings.push(text);
+  const jobs = new Producer({ broker, platform: Object.assign(platform, { log }) });
+  const last = queue("last").workflow(() => {});
+  for (const options of [{ key: "ada" }, {}, {}]) {
+    const whenDone = jobFor(last, null, { tags: ["ada"], ...options });
+    await jobs.enqueueMany(queue("parts"), [{ body: 1 }], { whenDone });
+    expect(warnings).toEqual(options.key ? [] : [expect.stringContaining("A cancel by tag misses")]);
+  }
 });

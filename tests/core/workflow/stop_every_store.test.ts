@@ -80,6 +80,31 @@ describe.each(Object.entries({ sqlite, postgres, nats, redis: () => startRedisOv
       expect(await states()).toEqual([]);
     });
 
+    test("children that are only held cancel themselves", async () => {
+      const seen: string[] = [];
+      const mails = queue("held_mails").handle(() => void seen.push("mail"));
+      const children = queue("held_children").workflow((run) => run.step("send", () => seen.push("send")));
+      const parents = queue("held_parents").workflow((run) =>
+        Promise.all(
+          [mails, children].flatMap((to) => Array.from({ length: 8 }, () => run.invoke("child", to, null))),
+        ),
+      );
+      await unfinished(mails, children);
+      await jobs.enqueue(parents, null, { id: "p" });
+      {
+        await using _ = await working(parents);
+        await until("the children wait", async () => (await unfinished(mails, children)) === 16);
+      }
+      const free = Object.create(platform, { limits: { value: { ...platform.limits, requests: 50 } } });
+      await new Producer({ broker, platform: free }).cancel(parents, "p");
+      await using _children = await working(mails, children);
+      await until("no child is left", async () => (await unfinished(mails, children)) === 0);
+      await using _parents = await working(parents);
+      await until("the parent has ended", async () => (await unfinished(parents)) === 0);
+      const { status, notUndone } = (await jobs.find(parents, "p"))!.run!;
+      expect([seen, status, notUndone]).toEqual([[], "cancelled", undefined]);
+    });
+
     test("no child or grandchild begins before the cancelled parent has a worker", async () => {
       const { seen, mails, children, parents } = family(20);
       await jobs.counts(mails);

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { ACTS_ON, isStop, withPage } from "../../../../job/list/types.ts";
+import { ACTS_ON, endsKey, isStop, withPage } from "../../../../job/list/types.ts";
 import type { BulkPage, RunFilter } from "../../../../mod.ts";
 import { call, refresh } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
@@ -139,6 +139,7 @@ function Bulk({ action, filter, close }: BulkProps) {
         ) : (
           <p>
             This takes the runs that match the filter and are {states}. {effect}
+            {endsKey(action, filter) && " Plain jobs with this key are deleted too."}
           </p>
         )}
         {phase === "stopped" && <p>It has stopped. You can continue safely.</p>}
