@@ -37,6 +37,11 @@ export interface WorkersPlatformOptions {
 export function workersPlatform(options: WorkersPlatformOptions): Platform {
   registerBuffer();
   registerProxyCheck();
+  return platformAlone(options);
+}
+
+/** Returns the Platform, and registers nothing. During start-up, the user may still register classes. */
+export function platformAlone(options: WorkersPlatformOptions): Platform {
   const { ctx, plan = "free", trigger = "request" } = options;
   return Object.freeze<StreamingPlatform>({
     name: "workers",

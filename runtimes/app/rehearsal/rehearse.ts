@@ -11,6 +11,7 @@ import { queue } from "../../../src/define/queue.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { type InvocationOptions, Invocations } from "../../workers/invocations.ts";
 import type { WorkersTrigger } from "../../workers/limits.ts";
+import { platformAlone } from "../../workers/platform.ts";
 import type { InvocationContext } from "../../workers/types.ts";
 import { jobsOn } from "../jobs.ts";
 import type { Settings, Variables } from "../options.ts";
@@ -57,7 +58,7 @@ function isStartingUp(): boolean {
 }
 
 async function perform(open: OpenRehearsed, hasCron: boolean): Promise<void> {
-  // The user's modules finish first, so that they find everything as it would be without a rehearsal.
+  // The user's modules finish first, unless they await. So a rehearsal must change nothing that they use.
   await undefined;
   const stage = new Stage();
   class Confined extends Invocations<Variables> {
@@ -66,7 +67,7 @@ async function perform(open: OpenRehearsed, hasCron: boolean): Promise<void> {
     }
 
     override platform(_: InvocationContext, trigger: WorkersTrigger): Platform {
-      return stage.confine(super.platform({ waitUntil() {} }, trigger));
+      return stage.confine(platformAlone({ ctx: { waitUntil() {} }, trigger }));
     }
   }
   const handled = queue("rehearsal").handle(() => {});

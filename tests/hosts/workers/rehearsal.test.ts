@@ -116,6 +116,12 @@ test.each([
   ]).toEqual([]);
 });
 
+test("a module that awaits can still register its own way to store a Buffer", async () => {
+  await using isolate = await start(watchful, { ...redis.variables, CREATES: "twice" });
+  expect(isolate.compiled()).toContain("src/worker/call_handler.ts callHandler");
+  expect(await isolate.call("/")).toEqual({ calls: [], hasFailed: false });
+});
+
 test("a rehearsal that would never end comes to a halt", async () => {
   const stage = new Stage();
   let turns = 0;

@@ -43,6 +43,12 @@ JSON.stringify = (...args) => {
   return stringify(...args);
 };
 
+if (env.CREATES === "twice") {
+  // The rehearsal goes on while a module awaits.
+  for (let turn = 0; turn < 100; turn += 1) await undefined;
+  createJobs({ classes: { Buffer: { type: Buffer, encode: String, decode: (text) => Buffer.from(text) } } });
+}
+
 export default {
   async fetch({ url }: Request) {
     JSON.stringify = stringify;
