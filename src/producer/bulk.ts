@@ -76,8 +76,11 @@ export async function actOnPage(
     .filter(({ queue }) => queue.name === (filter.queue ?? queue.name))
     .filter(({ isWorkflow }) => isWorkflow !== false || states.length > 0)
     .sort((a, b) => (a.queue.name < b.queue.name ? -1 : 1));
-  const search = (cursor: string | undefined, cancellation: Cancellation): Promise<BulkPage> =>
-    searchPage({ targets, action, filter, states, cancellation }, { ...page, cursor });
+  const search = (cursor: string | undefined, cancellation: Cancellation, heldSince?: number) => {
+    const isFirstOfStop = heldSince !== undefined && !cancellation.isRepeat;
+    const own = states.filter((state) => !isFirstOfStop || state === "held");
+    return searchPage({ targets, action, filter, states: own, cancellation, heldSince }, { ...page, cursor });
+  };
   if (!isStop(action, filter)) return search(page.cursor, new Cancellation());
   const held = targets.filter(({ broker }) => filter.key === undefined || supports(broker, "keys"));
   return stopPage(held, filter, page.cursor, search);
@@ -90,6 +93,8 @@ interface Search {
   /** The states to search in each backlog, in order. */
   readonly states: readonly JobState[];
   readonly cancellation: Cancellation;
+  /** Set in a stop. */
+  readonly heldSince: number | undefined;
 }
 
 async function searchPage(search: Search, page: PageRequest): Promise<BulkPage> {
@@ -103,8 +108,11 @@ async function searchPage(search: Search, page: PageRequest): Promise<BulkPage> 
   const [name, ...numbers] = page.cursor?.split(".") ?? [];
   const [step, noted = 0] = numbers.map(Number);
   if (page.cursor?.includes("~")) throw foreignCursor();
-  if (step === undefined)
-    return { ...cursorAt(0), ...(await actOnRuns(targets, action, filter, page, cancellation)) };
+  if (step === undefined) {
+    const ofRuns = await actOnRuns(targets, action, filter, page, cancellation);
+    cancellation.isUnsure = ofRuns.changed + ofRuns.refused.length > 0;
+    return { ...cursorAt(0), ...ofRuns, ...(cancellation.isRepeat && { refused: [] }) };
+  }
 
   const index = searched.findIndex(({ queue }) => queue.name === name);
   const [target, state] = [searched[index], states[step]];
@@ -112,15 +120,20 @@ async function searchPage(search: Search, page: PageRequest): Promise<BulkPage> 
   // A job that fails again meanwhile is not redriven twice.
   const diedBy = state === "dead" ? noted || (await lastDeath(target)) : 0;
   const limit = Math.ceil(Math.min(page.limit, target.platform.limits.requests / 4));
-  // Before the ready jobs, which those of groups may join meanwhile.
-  const ofGroups = action === "cancel" && step === 0 ? await cancelWhenDone(target, searched, filter) : 0;
+  let ofGroups = 0;
+  // Before any backlog, which the jobs of groups may join meanwhile.
+  if (action === "cancel" && index + step === 0 && state === "delayed")
+    for (const one of searched) ofGroups += await cancelWhenDone(one, searched, filter);
   const { changed, refused } = await actOnFirst(search, target, state, limit, diedBy);
   const found = changed + refused.length;
   const staying = refused.filter(({ reason }) => reason === SHARES_ID || reason === HAS_CANCEL).length;
   const hasMore = found === limit && found > staying;
+  // The last two steps find only the jobs that a worker has claimed.
+  cancellation.isUnsure ||= refused.length > 0 || (found > 0 && step >= states.length - 2);
   const next = hasMore ? step : step + 1;
   const cursor = next < states.length ? cursorAt(index, next, diedBy) : cursorAt(index + 1);
-  return { changed: changed + ofGroups, refused, ...cursor };
+  const lasting = refused.filter(({ reason }) => !cancellation.isRepeat || reason === SHARES_ID);
+  return { changed: changed + ofGroups, refused: lasting, ...cursor };
 }
 
 function foreignCursor(): InvalidOptionError {
@@ -131,10 +144,10 @@ function foreignCursor(): InvalidOptionError {
 async function cancelWhenDone(
   { broker, queue }: ControlTarget,
   targets: readonly ControlTarget[],
-  { key = "", state = "delayed", since = 0, until = Infinity }: RunFilter,
+  { key = "", since = 0, until = Infinity }: RunFilter,
 ): Promise<number> {
   let changed = 0;
-  const groups = state === "delayed" && supports(broker, "groups") ? await allGroups(queue) : [];
+  const groups = supports(broker, "groups") ? await allGroups(queue) : [];
   for (const { id, whenDone, createdAt } of groups) {
     const isMeant = whenDone.job.key === storedId(key) && createdAt >= since && createdAt < until;
     if (isMeant && targets.some((one) => one.queue.name === whenDone.queue) && (await cancelGroup(queue, id)))
@@ -157,6 +170,8 @@ async function actOnFirst(
     job.enqueuedAt < until &&
     (job.diedAt ?? 0) <= diedBy;
   const jobs = await firstJobs(target, state, { key, limit, withBodies: false }, isWanted);
+  const { cancellation, heldSince = Infinity } = search;
+  cancellation.isUnsure ||= jobs.some(({ enqueuedAt }) => enqueuedAt >= heldSince);
   const refused: BulkRefusal[] = [];
   // Cancelling the first job of a key would let the second one run.
   for (const job of state === "dead" ? jobs : jobs.reverse()) {

@@ -1,6 +1,7 @@
 /**
  * Cancels all work of a key or a tag, also work that enqueues its successor. No search is fast enough for
- * such a chain, so the jobs are held first. Searches then repeat until one proves that nothing is left.
+ * such a chain, so the jobs are held first. The first search cancels those that are running, which could still
+ * enqueue. Full searches follow, until one has met only jobs that stand still.
  *
  * Each call does one page. The cursor carries the state, so that another invocation can go on.
  *
@@ -39,7 +40,12 @@ interface Stop {
   readonly needed: number;
 }
 
-type SearchPage = (cursor: string | undefined, cancellation: Cancellation) => Promise<BulkPage>;
+/** @param heldSince Unix milliseconds. Jobs that were enqueued later are new. */
+type SearchPage = (
+  cursor: string | undefined,
+  cancellation: Cancellation,
+  heldSince?: number,
+) => Promise<BulkPage>;
 
 /** @param targets are the queues that `search` looks at, in the same order for each page. */
 export async function stopPage(
@@ -56,20 +62,22 @@ export async function stopPage(
     id: hashOf(platform.randomId()),
     heldUntil: Math.floor(platform.wallNow()) + HOLD_MS,
     searched: 0,
-    // A job that runs during the first search may enqueue into a queue that was searched already.
     needed: 2,
   };
   if (stop.phase !== "search") return changeHolds(targets, platform, filter, stop);
 
   const { searched } = stop;
   const cancellation = new Cancellation(searched > 0);
-  const { changed, refused, cursor: place } = await search(stop.place || undefined, cancellation);
-  const hasFound = changed + refused.length > 0;
+  const {
+    changed,
+    refused,
+    cursor: place,
+  } = await search(stop.place || undefined, cancellation, stop.heldUntil - HOLD_MS);
   const isHeld = platform.wallNow() < stop.heldUntil;
-  const further = cancellation.mayGoOn || !isHeld ? 2 : hasFound ? 1 : 0;
+  const further = cancellation.mayGoOn || !isHeld ? 2 : cancellation.isUnsure ? 1 : 0;
   const needed = Math.max(stop.needed, searched + 1 + further);
   // Later searches would repeat the refusals.
-  const result = { changed, refused: searched === 0 ? refused : [] };
+  const result = { changed, refused: searched <= 1 ? refused : [] };
   if (place !== undefined) return { ...result, cursor: cursorOf({ ...stop, place, needed }) };
   return { ...result, cursor: cursorOf(await afterSearch(platform, { ...stop, needed })) };
 }

@@ -68,6 +68,8 @@ export class Cancellation {
   readonly isRepeat: boolean;
   /** True once it has met a job that may still start or enqueue others. */
   mayGoOn = false;
+  /** True once it has met work that was new or on the move. More of that may have passed the search. */
+  isUnsure = false;
   #spentRequests = 0;
   readonly #opened = new Map<string, Promise<BrokerQueue | undefined>>();
 

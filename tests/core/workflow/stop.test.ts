@@ -376,12 +376,9 @@ test("the routes cancel and delete the plain jobs of a key, without the name of 
     definition: defineWorker({ queues: [mails] }),
     requireToken: false,
   });
-  for (const action of ["cancel", "delete"])
-    for (let page = { cursor: undefined }, isFirst = true; isFirst || page.cursor; isFirst = false) {
-      const body = JSON.stringify({ key: "ada", cursor: page.cursor });
-      const headers = { "content-type": "application/json" };
-      page = await (await api.request(`/v1/runs/${action}`, { method: "POST", body, headers })).json();
-    }
+  const fetch = async (...request: Parameters<typeof api.request>) => api.request(...request);
+  for (const action of ["cancel", "delete"] as const)
+    await createClient({ url: "http://localhost", fetch }).bulk(action, { key: "ada" });
   expect(await jobs.counts(mails)).toEqual({ ...NONE, delayed: 1, failed: 1 });
 });
 
@@ -396,4 +393,15 @@ test("a whenDone run that only its tag could cancel gets one warning", async () 
     await jobs.enqueueMany(queue("parts"), [{ body: 1 }], { whenDone });
     expect(warnings).toEqual(options.key ? [] : [expect.stringContaining("A cancel by tag misses")]);
   }
+});
+
+test("a cancel by key takes eleven requests for each queue, and one for each job that stands still", async () => {
+  const { platform, broker, jobs } = world();
+  const queues = ["a", "b", "c", "d"].map((name) => queue(name).handle(() => {}));
+  for (const one of queues) await jobs.enqueue(one, null, { key: "ada", delay: one.name === "a" ? "1d" : 0 });
+  await platform.pass(1);
+  let requests = 0;
+  const counted = new Producer({ broker: intercepted(broker, () => (requests += 1)), platform });
+  expect(await counted.bulk("cancel", { queue: queues, key: "ada" })).toEqual({ changed: 4, refused: [] });
+  expect(requests).toBeLessThanOrEqual(4 * 12);
 });
