@@ -9,6 +9,7 @@ import { counted } from "../../../src/util/counted.ts";
 import { FAILED } from "../command.ts";
 import { printable, printableJson } from "../printable.ts";
 import { progressBar } from "../progress.ts";
+import { ApiError } from "../store/api.ts";
 import { type RunsContext, runPages } from "./list.ts";
 
 interface CountedRuns {
@@ -26,14 +27,19 @@ export async function countRuns(
 ): Promise<CountedRuns> {
   let [count, newest] = [0, 0];
   const queues = new Set<string>();
-  for await (const { runs } of runPages(store, filter)) {
-    for (const { queue, state, enqueuedAt } of runs) {
-      if (!ACTS_ON[action].includes(state)) continue;
-      count += 1;
-      queues.add(queue);
-      newest = Math.max(newest, enqueuedAt);
+  try {
+    for await (const { runs } of runPages(store, filter)) {
+      for (const { queue, state, enqueuedAt } of runs) {
+        if (!ACTS_ON[action].includes(state)) continue;
+        count += 1;
+        queues.add(queue);
+        newest = Math.max(newest, enqueuedAt);
+      }
+      io.progress(`Counted ${counted(count, "run")}`);
     }
-    io.progress(`Counted ${counted(count, "run")}`);
+  } catch (error) {
+    // The API lists no runs of a plain handler's queue.
+    if (!(endsKey(action, filter) && error instanceof ApiError && error.status === 501)) throw error;
   }
   return {
     count,

@@ -5,7 +5,6 @@
  */
 
 import type { ListedJob, Redriven } from "../../internal.ts";
-import { withPage } from "../../job/list/types.ts";
 import type {
   BulkAction,
   BulkOptions,
@@ -67,13 +66,15 @@ export function queueClient(ask: Ask, pathOf: (queue: AnyQueue) => string): Queu
       const query = new URLSearchParams({ ...exact(rest), limit: `${limit}`, cursor, bodies: "true" });
       return ask(`${pathOf(queue)}/${stateOf(state)}?${query}`, "jobs");
     },
-    async bulk(action, { queue, ...filter }, { onProgress, cursor } = {}) {
-      const query = exact({ ...filter, queue: typeof queue === "string" ? queue : queue?.name });
+    async bulk(action, filter, { onProgress, cursor } = {}) {
+      const { queue } = filter;
+      const query = exact(typeof queue === "object" ? { ...filter, queue: queue?.name } : filter);
       let all: BulkResult = { changed: 0, refused: [] };
       do {
         const page: BulkPage = await ask<BulkPage>(`/v1/runs/${action}`, "changed", { ...query, cursor });
-        all = withPage(all, page);
-        cursor = page.cursor;
+        const { changed, refused, cursor: next, ...rest } = page;
+        all = { ...all, ...rest, changed: all.changed + changed, refused: [...all.refused, ...refused] };
+        cursor = next;
         onProgress?.({ ...all, cursor });
       } while (cursor);
       return all;

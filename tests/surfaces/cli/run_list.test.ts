@@ -54,15 +54,18 @@ describe.each(["a broker", "the API"])("through %s", (way) => {
   });
   afterAll(() => cleanup.disposeAsync());
 
-  test("a cancel by key takes its plain jobs, and says so beforehand", async () => {
-    for (const key of ["zoe", "bob"])
-      await run("enqueue", "plain", "1", `--key=${key}`, `--id=${key}`, "--delay=1d");
-    const { out } = await run("runs", "--key=zoe", "--action=cancel");
-    expect(out).toStartWith("0 runs to cancel, and the key's plain jobs.");
-    expect(await paste(out)).toMatchObject({ code: 0, out: expect.stringContaining("cancel 1 job,") });
-    const left = (await run("peek", "plain", "--state=delayed", "--json")).out;
-    expect([left.includes('"zoe"'), left.includes('"bob"')]).toEqual([false, true]);
-  });
+  test.each([[[]], [["plain"]]])(
+    "a cancel by key in %j takes its plain jobs, and says so",
+    async (queues) => {
+      for (const key of ["zoe", "bob"])
+        await run("enqueue", "plain", "1", `--key=${key}`, `--id=${key}`, "--delay=1d");
+      const { out } = await run("runs", ...queues, "--key=zoe", "--action=cancel");
+      expect(out).toStartWith("0 runs to cancel, and the key's plain jobs.");
+      expect(await paste(out)).toMatchObject({ code: 0, out: expect.stringContaining("cancel 1 job,") });
+      const left = (await run("peek", "plain", "--state=delayed", "--json")).out;
+      expect([left.includes('"zoe"'), left.includes('"bob"')]).toEqual([false, true]);
+    },
+  );
 
   test("lists runs newest first, by each filter and in pages", async () => {
     const { runs } = await list();
