@@ -38,14 +38,14 @@ export async function connectNats(
     // Name the variable at fault, which the adapter cannot.
     if (nkeySeed !== undefined && !isUserSeed(nkeySeed)) {
       throw new InvalidOptionError(
-        "Invalid EDDY_BROKER_NKEY_SEED: expected the seed of a user's nkey, which begins with SU",
+        "Invalid EDDY_BROKER_NKEY_SEED: expected the intact seed of a user's nkey, which begins with SU",
       );
     }
     if (credentials !== undefined && readCredentials(credentials) === undefined) {
       throw new InvalidOptionError(
         credentialsFile === undefined
-          ? "Invalid EDDY_NATS_CREDS: the text has no JWT and seed. Set it to a whole credentials file, with its line breaks"
-          : "Invalid EDDY_NATS_CREDS: the file has no JWT and seed. Set it to the path of a credentials file",
+          ? "Invalid EDDY_NATS_CREDS: the text has no JWT and intact seed. Set it to a whole credentials file, with its line breaks"
+          : "Invalid EDDY_NATS_CREDS: the file has no JWT and intact seed. Set it to the path of a credentials file",
       );
     }
     throw error;

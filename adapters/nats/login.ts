@@ -37,7 +37,9 @@ export const LOGIN_SCHEMAS = {
   user: v.optional(WORD),
   // A user may have an empty password.
   password: v.optional(textThat(isTrimmed, `a text ${TRIMMED}`)),
-  nkeySeed: v.optional(v.pipe(WORD, v.check(isUserSeed, "the seed of a user's nkey, which begins with SU"))),
+  nkeySeed: v.optional(
+    v.pipe(WORD, v.check(isUserSeed, "the intact seed of a user's nkey, which begins with SU")),
+  ),
   credentials: v.optional(
     textThat(
       (text) => readCredentials(text) !== undefined,

@@ -175,9 +175,9 @@ const CASES: readonly (readonly [string, unknown, string])[] = [
     "expected the text of a credentials file with a JWT and a seed, not its path",
   ],
   ["nats", { ...NATS, credentials: fileOf(JWT, "hush") }, "Invalid credentials (a string)"],
-  ["nats", { ...NATS, nkeySeed: "hush" }, "expected the seed of a user's nkey, which begins"],
+  ["nats", { ...NATS, nkeySeed: "hush" }, "expected the intact seed of a user's nkey, which begins"],
   ["nats", { ...NATS, nkeySeed: MISTYPED }, "Invalid nkeySeed (a string)"],
-  ["nats", { ...NATS, nkeySeed: ACCOUNT }, "expected the seed of a user's nkey"],
+  ["nats", { ...NATS, nkeySeed: ACCOUNT }, "expected the intact seed of a user's nkey"],
   ["nats", { ...NATS, openWebSocket: "x" }, "Invalid openWebSocket (a string)"],
 ];
 

@@ -127,7 +127,7 @@ const HOSTS: Readonly<Record<string, StartHost>> = {
   workerd: inWorkerd,
 };
 
-async function runsEverything(host: Host): Promise<void> {
+async function runsEverything(host: Host, expectedClaims: readonly number[]): Promise<void> {
   const post = async (path: string, body: unknown) =>
     (await fetch(host.origin + path, { method: "POST", body: JSON.stringify(body) })).status;
   const events = <Type extends EddyEvent["type"]>(type: Type, queue: string) =>
@@ -151,9 +151,9 @@ async function runsEverything(host: Host): Promise<void> {
   const burst = Array.from({ length: CLAIMS.reduce((sum, size) => sum + size) }, (_, n) => ({ body: { n } }));
   expect(await post("/burst", burst)).toBe(202);
   await workUntil("the burst is done", () => story("burst").verdicts.length >= burst.length);
-  const claims = events("claimed", "burst").slice(0, CLAIMS.length);
-  expect(claims.map(({ asked }) => asked)).toEqual(CLAIMS);
-  expect(claims.map(({ got }) => got)).toEqual(CLAIMS);
+  const claims = events("claimed", "burst").slice(0, expectedClaims.length);
+  expect(claims.map(({ asked }) => asked)).toEqual(expectedClaims);
+  expect(claims.map(({ got }) => got)).toEqual(expectedClaims);
 
   for (const kind of ["flaky", "long"]) expect(await post("/chores", { kind })).toBe(202);
   for (const id of ["flaky", "long", "tick@"])
@@ -178,7 +178,9 @@ for (const [runtime, startHost] of Object.entries(HOSTS)) {
         async (mode) => {
           await using stack = new AsyncDisposableStack();
           const env = { EDDY_BROKER: await startBroker(stack), EDDY_BROKER_TOKEN: TOKEN };
-          await runsEverything(await startHost(mode, env, stack));
+          // A cron on the free plan ends after 30 jobs.
+          const claims = runtime === "workerd" && mode === "cron" ? CLAIMS.slice(0, -1) : CLAIMS;
+          await runsEverything(await startHost(mode, env, stack), claims);
         },
       );
     }

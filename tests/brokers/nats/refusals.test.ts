@@ -453,7 +453,7 @@ describe("a login", () => {
       );
       await writeFile(file, "no.such.thing");
       await expect(connectBroker(spec, shell, () => {})).rejects.toThrow(
-        "Invalid EDDY_NATS_CREDS: the file has no JWT and seed. Set it to the path of a credentials file",
+        "Invalid EDDY_NATS_CREDS: the file has no JWT and intact seed. Set it to the path of a credentials file",
       );
     } finally {
       await own.stop();

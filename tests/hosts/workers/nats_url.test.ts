@@ -163,7 +163,7 @@ test("if invocations shared their files, each call would have its own connection
 
 test.each([
   ["user.creds", "a Worker cannot read your files. Set it to the text"],
-  [CREDENTIALS.replace("SEED-----\nSU", "SEED-----\nXU"), "the text has no JWT and seed"],
+  [CREDENTIALS.replace("SEED-----\nSU", "SEED-----\nXU"), "the text has no JWT and intact seed"],
 ])("unusable credentials are refused by the variable's name (%#)", async (EDDY_NATS_CREDS, fault) => {
   await withWorker(await start({ EDDY_BROKER: nats.url, EDDY_NATS_CREDS }), async (workerd) => {
     const text = await (await workerd.fetch("/in-turn/n")).text();

@@ -49,7 +49,7 @@ test("a refused login is reported with its variables, but not their values", asy
     expect([none.code, none.out, none.err]).toEqual([
       1,
       "",
-      "Invalid EDDY_BROKER_NKEY_SEED: expected the seed of a user's nkey, which begins with SU\n",
+      "Invalid EDDY_BROKER_NKEY_SEED: expected the intact seed of a user's nkey, which begins with SU\n",
     ]);
   } finally {
     await server.stop();
