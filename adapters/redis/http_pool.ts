@@ -34,7 +34,7 @@ export function poolOf(origin: string): HttpPool {
 
 export class HttpPool {
   readonly #origin: string;
-  /** The most connections that can be idle: each response adds one, and each request takes one. */
+  /** The connections that are known to be idle: each response adds one, and each request takes one. */
   #idle = 0;
   #client: DenoClient | undefined;
 
@@ -67,7 +67,8 @@ export class HttpPool {
     if (!/^(?:Bun|Deno|Node\.js)\//.test(navigator?.userAgent ?? "")) return;
     // A probe has no token and no command, so Redis neither runs nor bills it.
     const probe = { method: "OPTIONS", redirect: "manual", signal: AbortSignal.timeout(PROBE_MS) } as const;
-    for (let left = this.#idle; left > 0; left -= 1) {
+    // Node opens a second connection for a request that follows a response at once.
+    for (let left = 2 * this.#idle + 1; left > 0; left -= 1) {
       this.fetch(this.#origin, probe)
         .then((response) => response.arrayBuffer())
         .catch(() => {});
