@@ -65,7 +65,9 @@ export function wrapQueue(
   const fields = {
     name: queue.name,
     opensOnEnqueue: queue.opensOnEnqueue === true,
-    peeksSignals: queue.peeksSignals === true,
+    get peeksSignals() {
+      return queue.peeksSignals;
+    },
     get limits() {
       return queue.limits;
     },

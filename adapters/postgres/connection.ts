@@ -75,6 +75,8 @@ export class PostgresConnection {
   isBeforeVersion6: boolean | undefined;
   /** The same for version 7. */
   isBeforeVersion7: boolean | undefined;
+  /** The same for version 8. */
+  isBeforeVersion8: boolean | undefined;
   /** Set while `together` collects calls. */
   heldCalls: HeldCall[] | undefined;
   readonly isHttp: boolean;
@@ -190,6 +192,7 @@ export class PostgresConnection {
     this.isBeforeVersion5 = (installed ?? 0) < 5;
     this.isBeforeVersion6 = (installed ?? 0) < 6;
     this.isBeforeVersion7 = (installed ?? 0) < 7;
+    this.isBeforeVersion8 = (installed ?? 0) < 8;
     if (version > SCHEMA_VERSION)
       refuse(
         `its tables have version ${version}, but this Eddy supports version ${SCHEMA_VERSION}. Update Eddy`,

@@ -122,6 +122,10 @@ export class PostgresQueue implements BrokerQueue {
     this.watchJob = (id, listener) => this.#watchJob(id, listener);
   }
 
+  get peeksSignals(): boolean {
+    return this.#connection.isBeforeVersion8 === false;
+  }
+
   async #watchJob(id: string, listener: JobListener): Promise<JobWatch> {
     const connection = this.#connection;
     if (connection.isBeforeVersion6) throw schemaTooOld("watch", "a watch");

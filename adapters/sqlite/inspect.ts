@@ -59,7 +59,9 @@ export function peekJobs(
 /** Returns a row as users see it. Reads its body only if that is wanted. */
 export function peekedJobOf({ sql }: Tables, { state, row }: FoundRow, withBody: boolean): PeekedJob {
   const body = () => (state === "done" ? sql.doneBody.get(Number(row.n)) : sql.body.get(Number(row.seq)));
-  return peekedOf(state === "held" ? withAppended(sql, row) : row, withBody ? body()?.body : "", state);
+  const whole =
+    state === "held" ? withAppended(sql, row) : state === "dead" ? sql.mailboxes.withSignals(row) : row;
+  return peekedOf(whole, withBody ? body()?.body : "", state);
 }
 
 /** Returns the rows of up to `limit` jobs of a state, without their bodies. */

@@ -70,6 +70,7 @@ const NO_JOBS: QueueSizes = Object.freeze({ ready: 0, delayed: 0, held: 0, dead:
 /** A queue in a database. Each verb is one transaction, also an exchange. */
 export class SqliteQueue implements BrokerQueue {
   readonly name: string;
+  readonly peeksSignals = true;
   readonly publish?: NonNullable<BrokerQueue["publish"]>;
   #limits: BrokerLimits;
   readonly #connection: SqliteConnection;

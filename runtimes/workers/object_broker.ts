@@ -147,6 +147,7 @@ function objectQueue(
     limits: objectLimits(leaseMs),
     // The object opens its queue at every call.
     opensOnEnqueue: true,
+    peeksSignals: true,
     memo: undefined as string | undefined,
   };
   // During a deploy the object may run an earlier release, whose verdicts can neither append nor commit.

@@ -31,6 +31,10 @@ export const signalCases: readonly ConformanceCase[] = [
       same(await queue.signal!("a", "ready", "other"), "repeated", "a second one");
       const all = ["delayed", "ready", "held", "dead"].map((name) => [name, value] as const);
       same(await signalsOf(queue, "a"), all, "the dead letter's signals");
+      for (const newestFirst of queue.peeksSignals ? [false, true] : []) {
+        const [dead] = await queue.peek!("dead", 1, { withBodies: false, newestFirst });
+        same(dead?.signals, all, "the signals in a peek");
+      }
       await queue.redrive!({ limit: 1 });
       for (const which of ["the delivery", "the repeated claim"])
         same((await take(queue, 1, "repeated"))[0]?.signals, all, which);

@@ -112,7 +112,7 @@ declare
 begin
   _queue := eddy.queue_to_read(_name);
   ${DELIVER}
-  select ${SHOWN_JOBS},
+  select case when _args->>'state' = 'dead' then ${FOUND_JOBS} else ${SHOWN_JOBS} end,
     case when (_args->>'withBodies')::boolean then string_agg(body, '') end into reply, bodies
   from eddy.in_state(_queue, _args->>'state', (_args->>'limit')::int, _args->>'search',
     (_args->>'newestFirst')::boolean, _now) j;

@@ -34,7 +34,7 @@ export interface LinkOptions {
   readonly watch?: LoopWatch | undefined;
   readonly trace: (line: () => string) => void;
   readonly fail: Fail;
-  /** Counts messages in flight that a fault has delayed. */
+  /** Counts the messages in flight that a fault has delayed, or that may redrive a dead letter. */
   readonly late: { count: number };
 }
 
@@ -172,6 +172,10 @@ export class SimulatedLink implements Broker {
       }
       const { late } = this.options;
       if (kind === "slow") late.count += 1;
+      if (verb === "find" || verb === "signal" || verb === "runNow") {
+        late.count += 1;
+        base.setTimer(there + back + 1, () => (late.count -= 1));
+      }
       base.setTimer(there, () => {
         if (kind === "slow") late.count -= 1;
         Promise.resolve(act()).then((value) => {
@@ -242,6 +246,7 @@ class LinkQueue implements BrokerQueue {
   readonly sizes?: NonNullable<BrokerQueue["sizes"]>;
   readonly overview?: NonNullable<BrokerQueue["overview"]>;
   readonly pause?: NonNullable<BrokerQueue["pause"]>;
+  readonly peeksSignals = true;
   readonly peek = this.#passing("peek");
   readonly deleteDead = this.#passing("deleteDead");
   readonly runNow = this.#passing("runNow");

@@ -162,6 +162,8 @@ export class World implements HandlerWorld {
       await tended;
       await this.#untilDone();
       await this.#probe(production);
+      // A late success may be about to redrive its dead letter.
+      await this.#untilDone();
       await this.#end(production);
     };
     try {
