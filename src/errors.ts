@@ -429,8 +429,15 @@ export function stackOf(error: Error): string | undefined {
   return stacks.length === 0 ? undefined : stacks.join("\nCaused by: ");
 }
 
-/** Returns a sentence for a thrown value that is not an `Error`. */
+/** Returns the message of a thrown value that is not an `Error`, or else a sentence about its kind. */
 export function noError(thrown: unknown): string {
+  try {
+    // Some clients, such as Supabase's, return their errors as plain objects.
+    const { message } = Object(thrown);
+    if (typeof message === "string" && message !== "") return message;
+  } catch {
+    // Some values throw when they are read.
+  }
   const what =
     thrown === null || thrown === undefined
       ? `The value ${thrown}`

@@ -20,9 +20,11 @@ export const mails = queue("mails", { body: z.object({ subject: z.string() }) })
 );
 
 export const alerts = queue<FailedJob>("alerts").handle(async (job) => {
-  const { queue: name, reason, notUndone } = job.body;
+  // The failed job's body has the customer's data, so it stays out of the log.
+  const { body: _, ...failure } = job.body;
+  const { queue: name, reason, notUndone } = failure;
   // A mail about a failed mail could fail in turn.
-  if (name !== "orders" || notUndone) job.log.error("A job needs an operator", { ...job.body });
+  if (name !== "orders" || notUndone) job.log.error("A job needs an operator", failure);
   if (name === "orders") await job.enqueue(mails, { subject: `Order ${reason}` });
 });
 

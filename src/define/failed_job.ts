@@ -28,10 +28,15 @@ export interface NotUndone {
   readonly isEarlier?: true | undefined;
 }
 
-export interface FailedJob {
-  /** The queue and the id of the job or run. Pass them to `find` for its body. */
+export interface FailedJob<Body = unknown> {
+  /** The queue and the id of the job or run. */
   readonly queue: string;
   readonly id: string;
+  /**
+   * The body as it was enqueued, without its schema's changes. Unset for bytes, for a body that cannot be
+   * read, and for one of more than 64 kB. `find` has those. Keep it out of logs, like any other body.
+   */
+  readonly body?: Body | undefined;
   readonly key?: string | undefined;
   /** Always `failed` for a plain job. */
   readonly reason: "failed" | "cancelled" | "deadline";

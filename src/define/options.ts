@@ -44,8 +44,8 @@ export interface HandlerOptions {
    * but at most 16 jobs. `{ auto: 1000 }` allows more, for tiny jobs over a slow connection. A claim always
    * asks for as many jobs as there are free slots.
    *
-   * Default `"auto"`, or `batchSize` for a batch handler. 1 if `maxAttempts` is 1, or if `limits` has
-   * `running`, `rate` or `perKey.rate`.
+   * Default `batchSize` for a batch handler. Otherwise `"auto"`, or 1 if `maxAttempts` is 1, or if `limits`
+   * has `running`, `rate` or `perKey.rate`.
    */
   readonly prefetch?: number | "auto" | { readonly auto: number };
   /** The number of attempts before a job becomes a dead letter. Default 5. */
@@ -102,7 +102,7 @@ export interface HandlerOptions {
    */
   readonly claimAhead?: boolean;
   /**
-   * If false, leases are not renewed: `prefetch` is 1, and a job must end within `leaseMs`. Default true.
+   * If false, leases are not renewed: no job is prefetched, and each must end within `leaseMs`. Default true.
    *
    * @deprecated Limit a handler's time with `timeout`.
    */
@@ -272,21 +272,19 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
   // The broker counts a job when a worker claims it. So it must not wait in the worker, and start later.
   const isLimited = [rules.running, rules.rate, rules.perKey?.rate].some((rule) => rule !== undefined);
   // A crash costs every claimed job an attempt. So does a lease that expires.
-  const oneByOne = maxAttempts === 1 || !renew;
-  const wanted = given.prefetch ?? (oneByOne ? 1 : batchSize > 1 ? batchSize : isLimited ? 1 : "auto");
+  const startsAtOnce = maxAttempts === 1 || !renew;
+  const wanted = given.prefetch ?? (startsAtOnce || isLimited || batchSize > 1 ? batchSize : "auto");
   const prefetch = typeof wanted === "object" ? "auto" : wanted;
-  if (!renew && prefetch !== 1) {
-    const why = "jobs that wait for a slot need their lease renewed. Set prefetch to 1, or leave out renew";
-    throw invalid("prefetch", prefetch, purpose, why);
-  }
-  if (oneByOne && prefetch !== 1) {
-    const why = "with maxAttempts 1, a crash would turn jobs that never started into dead letters";
-    throw invalid("prefetch", prefetch, purpose, `${why}. Set prefetch to 1, or maxAttempts to 2 or more`);
-  }
-  if (oneByOne && batchSize > 1) {
-    const why = "with prefetch 1, a batch holds one job only. Set batchSize to 1";
-    throw invalid("batchSize", batchSize, purpose, why);
-  }
+  const [why, otherwise] = renew
+    ? [
+        "with maxAttempts 1, a crash would turn jobs that never started into dead letters",
+        "maxAttempts to 2 or more",
+      ]
+    : ["jobs that wait for a slot need their lease renewed", "leave out renew"];
+  if (startsAtOnce && (prefetch === "auto" || prefetch > batchSize))
+    throw invalid("prefetch", prefetch, purpose, `${why}. Set prefetch to ${batchSize}, or ${otherwise}`);
+  if (startsAtOnce && batchSize > 1 && batchWaitMs > 0)
+    throw invalid("wait", batchWaitMs, purpose, `${why}. Set wait to 0, or ${otherwise}`);
   if (given.onFailure?.name === name)
     throw invalid("onFailure", name, purpose, "its jobs could fail without end. Use another queue");
   const requestTimeoutMs = given.requestTimeoutMs ?? Math.max(10, Math.min(5_000, Math.floor(leaseMs / 5)));
@@ -309,7 +307,7 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     keepDone: given.keepDone,
     ...(given.keepDead && { keepDead: given.keepDead }),
     ...(given.onFailure && { onFailure: given.onFailure }),
-    claimAhead: given.claimAhead && !oneByOne && !isLimited,
+    claimAhead: given.claimAhead && !startsAtOnce && !isLimited,
     renew,
     batchSize,
     batchWaitMs,

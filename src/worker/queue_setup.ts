@@ -156,6 +156,7 @@ export function contextOf(
       opened.set(name, other);
       return other;
     },
+    maxBodyBytes: queue.limits.maxBodyBytes,
     maxJobBytes: queue.limits.maxJobBytes,
     log,
     failed: (error, site) => events.failed(error, site),

@@ -34,6 +34,7 @@ import {
   type QueueRef,
   type RawBody,
 } from "../../mod.ts";
+import { asError } from "../../util/async.ts";
 
 export { measureWorker } from "./metrics.ts";
 
@@ -139,7 +140,7 @@ function traced<T>(name: string, options: SpanOptions, parent: Context, run: () 
 }
 
 function failed(span: Span, error: unknown): void {
-  const known = error instanceof Error ? error : new Error("Something else than an Error was thrown");
+  const known = asError(error);
   span.recordException(known);
   span.setAttribute("error.type", known.name);
   span.setStatus({ code: SpanStatusCode.ERROR, message: known.message });

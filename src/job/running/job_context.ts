@@ -30,6 +30,7 @@ export interface JobContext<Job = never> {
   /** True in a long-lived worker with half of its slots free, if the queue has no rate or running limit. */
   hasSpareSlots(): boolean;
   readonly Engine: new (job: RunJob, context: JobContext, workflow: Workflow) => RunEngine;
+  readonly maxBodyBytes: number;
   readonly maxJobBytes?: number | undefined;
   readonly log: LogSink | undefined;
   /** Reports an error to the app. Takes the job's stored id. */

@@ -167,9 +167,10 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [[["R-1", "delayed"]]], results: { "S-1": "R-1", "R-1": null } },
   },
   {
-    name: "onFailure of a plain job gets the error's fields after the last attempt",
+    name: "onFailure of a plain job gets its body and the error's fields after the last attempt",
     app: ({ record }) => {
-      const alerts = queue<FailedJob>("hook-alerts");
+      const alerts = queue<FailedJob<string>>("hook-alerts");
+      const text = textOf(1, 63_000);
       const hooks = queue("failing-hooks").handle(
         (job) => {
           throw Object.assign(new Error("refused"), { status: 500 + job.attempt });
@@ -177,11 +178,14 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
         { maxAttempts: 2, backoff: { baseMs: 20 }, onFailure: alerts },
       );
       return {
-        queues: [hooks, alerts.handle(({ body }) => record([body.queue, body.id, body.error.status]))],
-        start: (producer) => producer.enqueue(hooks, null, { id: "H-1" }),
+        queues: [
+          hooks,
+          alerts.handle(({ body }) => record([body.queue, body.id, body.error.status, body.body === text])),
+        ],
+        start: (producer) => producer.enqueue(hooks, text, { id: "H-1" }),
       };
     },
-    expected: { recorded: [["failing-hooks", "H-1", 502]], dead: [{ attempts: 2, error: "refused" }] },
+    expected: { recorded: [["failing-hooks", "H-1", 502, true]], dead: [{ attempts: 2, error: "refused" }] },
   },
   {
     name: "messages are kept, start a run, come in order and once, stop a step, and outlast run.continue",

@@ -162,7 +162,7 @@ describe("a single option", () => {
 });
 
 describe("options that depend on each other", () => {
-  test("batches need at least two attempts", () => {
+  test("prefetched jobs need at least two attempts", () => {
     for (const prefetch of [2, "auto"]) {
       const shown = prefetch === "auto" ? '"auto"' : String(prefetch);
       expectRefusal(
@@ -174,9 +174,17 @@ describe("options that depend on each other", () => {
     }
   });
 
-  test("a batch handler needs a batch size", () => {
-    const handler = (options: HandlerOptions) => () => resolveOptions(work.handleBatch(() => {}, options));
-    expectRefusal(handler({ maxAttempts: 1 }), "batchSize", "16", "Set batchSize to 1");
+  test("a batch with one attempt cannot wait in its worker", () => {
+    const once = (options: object) => () =>
+      resolveOptions(work.handleBatch(() => {}, { maxAttempts: 1, ...options }));
+    expect(once({})()).toMatchObject({ batchSize: 16, prefetch: 16, claimAhead: false });
+    expectRefusal(
+      once({ prefetch: 17 }),
+      "prefetch",
+      "17",
+      "Set prefetch to 16, or maxAttempts to 2 or more",
+    );
+    expectRefusal(once({ wait: "1s" }), "wait", "1000", "Set wait to 0, or maxAttempts to 2 or more");
   });
 
   test("a renewal must have time to fail once and still succeed", () => {

@@ -41,6 +41,29 @@ describe("a batch handler", () => {
     expect(worker.stats()[0]).toMatchObject({ acked: 20, started: 20 });
   });
 
+  test("with one attempt runs each batch once, and claims no job that would wait", async () => {
+    const world = new World();
+    await world.add(20);
+    const held: number[][] = [];
+    const once = queue("work").handleBatch(
+      async (jobs) => {
+        await world.platform.sleep(500);
+        held.push([jobs.length, worker.stats()[0]!.held]);
+        if (held.length === 2) throw new Error("no luck");
+      },
+      { batchSize: 8, maxAttempts: 1 },
+    );
+    const worker = await world.startDefinition(defineWorker({ queues: [once] }));
+    await world.untilEmpty();
+    await world.platform.run(worker.stop());
+    expect(held).toEqual([
+      [8, 8],
+      [8, 8],
+      [4, 4],
+    ]);
+    expect(worker.stats()[0]).toMatchObject({ started: 20, acked: 12, dead: 8 });
+  });
+
   test("can retry or dead-letter single jobs; the others follow the batch", async () => {
     const { verdictOf } = await batch(
       (jobs) => {

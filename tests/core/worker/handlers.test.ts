@@ -67,6 +67,13 @@ describe("a handler that fails", () => {
       "An object was thrown instead of an Error",
     ],
     [
+      "throws an object with a message",
+      () => {
+        throw { message: "duplicate key", code: "23505" };
+      },
+      "duplicate key",
+    ],
+    [
       "throws an error that cannot be read",
       () => {
         throw Object.defineProperty(new Error(), "message", {
@@ -96,7 +103,7 @@ describe("a handler that fails", () => {
             },
           }),
         ),
-      "An object was thrown instead of an Error",
+      "no luck",
     ],
     [
       "forges its id",
@@ -117,7 +124,7 @@ describe("a handler that fails", () => {
       () => {
         throw Object.assign(new Error("x"), { name: Symbol("odd") });
       },
-      "An object was thrown instead of an Error",
+      "x",
     ],
     [
       "returns a thenable that rejects",
