@@ -136,6 +136,36 @@ describe("programs print what the page says", () => {
     }
   });
 
+  test("docs/recipes/call-url.md, with a receiver", async () => {
+    const folder = folderOf(pageAt("docs/recipes/call-url.md"));
+    const ids: (string | null)[] = [];
+    using receiver = Bun.serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      async fetch(request) {
+        ids.push(request.headers.get("idempotency-key"));
+        const statuses = (await request.json()) as number[];
+        const status = statuses[ids.filter((id) => id === ids.at(-1)).length - 1] ?? 503;
+        return new Response("Thanks", { status, headers: { "retry-after": "0" } });
+      },
+    });
+    await Bun.write(
+      join(folder, "main.mjs"),
+      `import { createJobs } from "eddy/app";
+      import { calls, failures, responses } from "./calls.ts";
+      const jobs = createJobs({ queues: [calls, responses, failures] });
+      for (const [id, payload] of [["a", [429, 200]], ["b", [404]], ["c", []]]) {
+        await jobs.enqueue(calls, { url: "${receiver.url}", payload }, { id });
+        await jobs.drain();
+      }
+      await jobs.close();`,
+    );
+    expect(await run(folder, ["bun", "main.mjs"])).toBe(
+      "a 200 Thanks\nb 404 Thanks\nc gave up: Status 503\n",
+    );
+    expect(ids.join("")).toBe("aabcccccccc");
+  });
+
   test("docs/recipes/webhook.md, with Stripe's signatures", async () => {
     const folder = folderOf(pageAt("docs/recipes/webhook.md"));
     const program = `
