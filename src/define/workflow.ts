@@ -28,7 +28,8 @@ export interface WorkflowOptions
   readonly deadline?: Duration;
   /**
    * True if the code outside steps may run again in each replay. While no call is open, it may then await
-   * anything, with the attempts and the timeout of a step. Names of steps and children must not repeat.
+   * anything, with the attempts and the timeout of a step. Names of steps and children must not repeat. If
+   * a replay returns early, or a read has no attempts left, the run ends there.
    */
   readonly allowReads?: boolean;
   /** Which runs keep their record and their id after they have ended. Default 7 days, and 100,000 runs. */

@@ -107,7 +107,11 @@ export type JournalEntry =
         })
       | ({ readonly type: "body" } & ParsedBody)
       /** The function has returned, and the run waits for the calls that it has left behind. */
-      | { readonly type: "return" }
+      | {
+          readonly type: "return";
+          /** Set at the run's end instead, if the last replay has ended before the call with this number. */
+          readonly skippedFrom?: number | undefined;
+        }
       | { readonly type: "change"; readonly name: string }
       /** A line of `run.log`, with the number of the step that wrote it. It has no part in a replay. */
       | {

@@ -25,6 +25,7 @@ import { Attempts } from "./attempts.ts";
 import { cache, type KeptFunction, takeCached } from "./cache.ts";
 import { CHANGES_VARIABLE, newlyChangedVariable } from "./changed_variables.ts";
 import { chargeCrash, mustRunAlone } from "./crashes.ts";
+import { finishedEarly } from "./early_end.ts";
 import { crashed, finished, redriven, restarted } from "./ending.ts";
 import { withEarly } from "./journal/inbox.ts";
 import { type Call, isStep, Journal } from "./journal/journal.ts";
@@ -34,7 +35,7 @@ import { runSummaryOf } from "./list/summary.ts";
 import { PAUSE_MS } from "./lookups.ts";
 import { MEMORY_POLL_MS, MemoryShare, SMALL_BYTES } from "./memory.ts";
 import { isRepeatable, type OutboxJob } from "./outbox.ts";
-import { type PlanCommand, plan, RUN_EXPIRED } from "./plan.ts";
+import { hasMade, type PlanCommand, plan, RUN_EXPIRED } from "./plan.ts";
 import { Replay, type ReplayHost } from "./replay.ts";
 import { endOutput, reportHalt, reporting } from "./reporting.ts";
 import type { RunHost } from "./run.ts";
@@ -278,7 +279,7 @@ export class Execution implements RunEngine {
     const isFirstTime = isEmpty && round === 0 && !hasRead && !this.work.text.fields.hasWritten;
     await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, this.#host, isFirstTime);
     for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
-      if (!call.isStarted || !isStep(call)) continue;
+      if (!call.isStarted || !isStep(call) || !hasMade(this.#replay, call)) continue;
       const outcome = chargeCrash(this.#run, this.#attempts, call, this.#replay.stepOf(call).settings);
       if (outcome !== undefined) await this.#settle(call, outcome);
     }
@@ -479,9 +480,14 @@ export class Execution implements RunEngine {
         this.#ending = redriven(this.#run);
         break;
       case "finish":
-        this.#ending = await finished(this.#run, this.#replay.returned);
+        this.#ending = await this.#finish();
     }
     return true;
+  }
+
+  #finish(): Promise<Conclusion | undefined> {
+    const [run, { returned, skippedFrom }] = [this.#run, this.#replay];
+    return skippedFrom === undefined ? finished(run, returned) : finishedEarly(run, returned, skippedFrom);
   }
 
   async #stall(reason: string, until: number): Promise<void> {

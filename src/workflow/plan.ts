@@ -18,6 +18,8 @@ export interface FunctionState {
   /** True if it has returned, or has called `run.continue`. */
   readonly hasEnded: boolean;
   readonly hasReturned: boolean;
+  /** Set if it has ended before the journal does, under `allowReads`: the first call that it has not made. */
+  readonly skippedFrom?: number | undefined;
   /** The calls that have lost a `run.race`, each with the length of the script at that time. */
   readonly losers: ReadonlyMap<Call, number>;
   canUndo(call: Call): boolean;
@@ -135,13 +137,13 @@ export function plan(journal: Journal, situation: PlanSituation): PlanCommand[] 
   if (halt !== undefined) return [{ type: "halt", halt }];
   if (fn.blocked !== undefined)
     return idle({ type: "block", reason: fn.blocked, until: deadlineAt }, deadlineAt);
-  const open = [...journal.open];
+  const open = [...journal.open].filter((call) => hasMade(fn, call));
   // The deadline only ends the steps that a function has left behind.
   const closing = close(fn, isOverdue ? open.filter(({ kind }) => kind === "step") : []);
   if (closing.length > 0) return closing;
   if (journal.isPaused) {
     // Unread results would fill the room that the signal to resume needs.
-    const results = answersOf(journal, signals, ({ kind }) => kind === "child");
+    const results = answersOf(journal, signals, (call) => call.kind === "child" && hasMade(fn, call));
     return results.length > 0 ? results : idle({ type: "suspend", until: deadlineAt }, deadlineAt);
   }
 
@@ -150,12 +152,12 @@ export function plan(journal: Journal, situation: PlanSituation): PlanCommand[] 
     (call) => journal.undoable.has(call) && fn.canUndo(call) && !running.has(call) && !late.includes(call),
   );
   if (finished !== undefined) return [{ type: "undo", call: finished }];
-  const outcomes = planOutcomes(journal, situation);
+  const outcomes = planOutcomes(journal, situation, open);
   if (outcomes.length > 0) return outcomes;
   const mayLeave = running.size + late.length === 0 && !fn.hasEnded && journal.received.size > 0;
   if (mayLeave && lengthOf(signals.filter(([name]) => journal.received.has(name))) > MAX_RECEIVED_LENGTH)
     return [{ type: "suspend", until: now }];
-  const work = [...open.filter(isUnstarted), ...cutOff(journal)].filter((call) => !running.has(call));
+  const work = [...open.filter(isUnstarted), ...cutOff(journal, fn)].filter((call) => !running.has(call));
   const due = work.filter(({ kind, dueAt = 0 }) => kind === "child" || dueAt <= now);
   if (due.length > 0 && !situation.hasPausedKey) return start(journal, fn, due);
 
@@ -232,9 +234,8 @@ function finish(journal: Journal, { now, fn, signalsAt, isGuarded, late = [] }: 
 }
 
 /** Returns the known outcomes: those from before a rewind, and then signals and timers in their order. */
-function planOutcomes(journal: Journal, situation: PlanSituation): PlanCommand[] {
+function planOutcomes(journal: Journal, situation: PlanSituation, open: readonly Call[]): PlanCommand[] {
   const { now, fn, signalsAt, hasTakenKept } = situation;
-  const open = [...journal.open];
   if (!hasTakenKept && open.some(({ kind }) => kind === "message")) return [{ type: "takeKept" }];
   // A function that has ended leaves its messages unread.
   const signals = fn.hasEnded ? situation.signals.filter((one) => !isMessage(one)) : situation.signals;
@@ -244,8 +245,11 @@ function planOutcomes(journal: Journal, situation: PlanSituation): PlanCommand[]
   const held = open.flatMap((call) => (call.outcome ? [[call, call.outcome] as const] : []));
   const lateAt = firstDue(timers) + CLOCK_SLACK_MS;
   // Before that time no signal is late, even if its sender's clock is ahead.
+  const sentBy = now > lateAt ? lateAt : Infinity;
   const known =
-    held.length > 0 ? held : [...answeredCalls(journal, signals, now > lateAt ? lateAt : Infinity)];
+    held.length > 0
+      ? held
+      : [...answeredCalls(journal, signals, sentBy)].filter(([call]) => hasMade(fn, call));
   if (known.length > 0) return known.map(([call, outcome]) => ({ type: "settle", call, outcome }));
   if (open.some(isListening)) {
     // A signal that came in time must win against a timer, also against the second one.
@@ -262,7 +266,8 @@ function planHalted(journal: Journal, situation: PlanSituation, idle: Idle): Pla
   const open = [...journal.open];
   // A job that the function has asked for is still enqueued, unless the run is cancelled.
   const mayEnqueue = !fn.blocked && journal.halt?.reason !== "cancelled";
-  const isUnsent = ({ kind, outcome }: Call): boolean => kind === "enqueue" && !outcome && mayEnqueue;
+  const isUnsent = (call: Call): boolean =>
+    call.kind === "enqueue" && !call.outcome && mayEnqueue && hasMade(fn, call);
   const closing = close(
     fn,
     open.filter((call) => call.kind !== "undo" && !isUnsent(call)),
@@ -274,7 +279,7 @@ function planHalted(journal: Journal, situation: PlanSituation, idle: Idle): Pla
     const reason = `${journal.halt?.error.message}, but its undos cannot run. ${fn.blocked}`;
     return idle({ type: "block", reason, until: Infinity });
   }
-  const work = [...open, ...cutOff(journal)].filter((call) => !running.has(call));
+  const work = [...open, ...cutOff(journal, fn)].filter((call) => !running.has(call));
   const due = work.filter(({ dueAt = 0 }) => dueAt <= now);
   if (due.length > 0) return start(journal, fn, due);
   if (work.length + journal.stopping.size > 0)
@@ -289,8 +294,15 @@ function isUnstarted(call: Call): boolean {
 }
 
 /** Returns the closed steps that may have done work to undo. Only another attempt can find out. */
-function cutOff(journal: Journal): Call[] {
-  return [...journal.unsure].filter(({ isClosed, success }) => isClosed && success === undefined);
+function cutOff(journal: Journal, fn: FunctionState): Call[] {
+  return [...journal.unsure].filter(
+    (call) => call.isClosed && call.success === undefined && hasMade(fn, call),
+  );
+}
+
+/** False for a call that the function has ended before. Its work and its undo are unknown. */
+export function hasMade({ skippedFrom = Infinity }: FunctionState, { kind, number }: Call): boolean {
+  return number < skippedFrom || kind === "undo";
 }
 
 function firstDue(calls: readonly Call[]): number {

@@ -84,6 +84,7 @@ export class Replay implements FunctionState {
   /** The error that has halted the function, as it was thrown. */
   thrown: unknown;
   returned: Returned | undefined;
+  skippedFrom: number | undefined;
   /** True if it is blocked because it has broken a rule. Another replay could then repeat a side effect. */
   hasBrokenRule = false;
   /** Set if it is blocked because code outside steps has failed, and has attempts left. */
@@ -218,6 +219,13 @@ export class Replay implements FunctionState {
       );
     });
     for (let line = this.#next; line && this.blocked === undefined; line = this.#next) {
+      // A read may have found other data, which is no reason to block.
+      if (this.#host.workflow.allowsReads && (this.halt || (this.hasEnded && line.type === "call"))) {
+        const { script, calls } = this.#journal;
+        const first = script.slice(this.#position).find(({ type }) => type === "call");
+        this.skippedFrom = first?.call.number ?? calls.length;
+        break;
+      }
       if (this.halt !== undefined)
         this.#differs(`throws ${this.halt.error.name} (${this.halt.error.message})`);
       else if (this.#awaitsOther) this.#blockOnce(STUCK_RUN_REASON);
@@ -365,6 +373,7 @@ export class Replay implements FunctionState {
   #match(asked: NewCall): Call | undefined {
     const journal = this.#journal;
     const line = this.#next;
+    if (this.skippedFrom !== undefined) return undefined;
     if (this.#host.workflow.allowsReads && (asked.kind === "step" || asked.kind === "child")) {
       if (line === undefined && journal.halt === undefined && this.#names.has(asked.name))
         return void this.#blockOnce(
@@ -477,11 +486,6 @@ export class Replay implements FunctionState {
       stack: stack ?? (thrown instanceof Error ? stackOf(thrown)?.slice(0, 2_000) : undefined),
       step: call?.label,
     };
-    // A read has found that the run must end. Without undos, that needs no more of the function.
-    const { calls, halt } = this.#journal;
-    const givesUp = this.#host.workflow.allowsReads && !call && this.#next && isPermanent(thrown);
-    if (givesUp && !halt && !calls.some(({ hasUndo }) => hasUndo))
-      this.#journal.add({ ...this.halt, type: "halt", at: this.#host.now() });
   }
 
   /** True if the function is called again after this error of its own. */

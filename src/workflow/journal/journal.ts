@@ -95,6 +95,8 @@ export class Journal {
   #counts = new Map<string, number>();
   #waits = 0;
   #hadWorkWithoutUndo = false;
+  /** See the entry `return`. */
+  #skippedFrom = Infinity;
   /** Receives each new entry, to store it. */
   onAdd: (entry: JournalEntry) => void;
 
@@ -152,9 +154,11 @@ export class Journal {
         this.unsure.has(call) ||
         (call.id && !call.success && (this.open.has(call) || this.stopping.has(call)));
       const reason = this.#remains.get(call.number) ?? (isUnsure ? "no-answer" : "undone");
-      return reason === "undone" || (losersOnly && call.lostAt === undefined)
+      // The function has not declared this undo again, so it neither wants the work nor can take it back.
+      const isSkipped = call.hasUndo && call.number >= this.#skippedFrom;
+      return reason === "undone" || (losersOnly && call.lostAt === undefined && !isSkipped)
         ? []
-        : [{ step: call.label, reason }];
+        : [{ step: call.label, reason: isSkipped && reason === "crashed" ? "no-undo" : reason }];
     });
     const isWanted = ({ reason, isEarlier }: NotUndone): boolean =>
       losersOnly && (reason === "continued" || reason === "restarted") && !isEarlier;
@@ -326,6 +330,7 @@ export class Journal {
         return;
       case "return":
         this.hasReturned = true;
+        this.#skippedFrom = entry.skippedFrom ?? Infinity;
         return;
       case "halt":
         this.halt = entry;
@@ -409,6 +414,7 @@ export class Journal {
     });
     Object.assign(this, { open: new Set(), undoable: new Set(), unsure: new Set(), changes: new Set() });
     this.#counts = new Map();
+    this.#skippedFrom = Infinity;
     for (const number of this.#remains.keys()) if (number >= (from ?? Infinity)) this.#remains.delete(number);
     for (const entry of kept) this.#apply(entry);
     this.inherited = inherited;

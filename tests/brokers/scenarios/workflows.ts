@@ -275,6 +275,41 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [true] },
   },
   {
+    name: "with allowReads, a run ends when its row is disabled, and fails when its row is gone",
+    app: ({ record, echoUrl }) => {
+      const rows: Record<string, string> = {};
+      const read = async (id: string) =>
+        (await fetch(echoUrl, { method: "POST", body: rows[id] ?? "active" })).text();
+      const mails = queue<string>("run-guarded").workflow(
+        async (run) => {
+          const row = await read(run.id);
+          if (row === "gone") throw new Error("No such row");
+          if (row === "disabled") return row;
+          await run.step("mail", () => {
+            rows[run.id] = run.body;
+            record("mail");
+            throw new Error("down");
+          });
+          return "sent";
+        },
+        { allowReads: true, maxAttempts: 2, backoff: () => 300 },
+      );
+      return {
+        queues: [mails],
+        start: (producer) =>
+          producer.enqueueMany(
+            mails,
+            ["disabled", "gone"].map((id) => ({ id, body: id })),
+          ),
+      };
+    },
+    expected: {
+      recorded: ["mail", "mail"],
+      dead: [{ attempts: 1, error: "No such row" }],
+      results: { disabled: "disabled" },
+    },
+  },
+  {
     name: "120 steps in turn run once each",
     app: ({ record }) => {
       let calls = 0;

@@ -176,19 +176,3 @@ test.each(["new code", "allowReads"])(
     expect([reasons.length, (await find()).run?.status]).toEqual([1, "done"]);
   },
 );
-
-test.each([
-  [{}, "failed"],
-  [{ undo() {} }, "blocked"],
-])("a read that finds its row deleted during a wait: %#", async (options, status) => {
-  let isGone = false;
-  const code = async (run: Run) => {
-    if (isGone) throw new PermanentError("gone");
-    await run.step("send", () => {}, options);
-    await run.sleep("wait", "1h");
-  };
-  const one = await app("cron", code, { allowReads: true });
-  await one.after();
-  isGone = true;
-  expect<unknown>((await one.after("1h")).run?.status).toBe(status);
-});
