@@ -77,7 +77,7 @@ export class Round {
   /** Notes a fault if the caller is a workflow's function. */
   readonly noticeChance = (call: string): void => {
     if (asyncContext?.getStore() === this)
-      this.fault ??= `A workflow calls ${call} outside of a step. Put that into run.step`;
+      this.fault ??= `A workflow calls ${call} outside of a step. Put that into run.step, or use run.now() for the time`;
   };
 
   #drain(definition: WorkerDefinition, deps: DrainDeps): Promise<DrainReport> {

@@ -112,6 +112,11 @@ export interface Run<Body = unknown, Input = Body>
   race<const Calls extends readonly Promise<unknown>[]>(calls: Calls): Promise<Awaited<Calls[number]>>;
   /** The same with a name for each call, to tell which one has won. */
   race<Calls extends Record<string, Promise<unknown>>>(calls: Calls): Promise<RaceWinner<Calls>>;
+  /**
+   * Returns when the function got its last outcome, or else when the run began, in Unix milliseconds. Unlike
+   * `Date.now()`, it is the same in every replay. In a step and its undo, it keeps its value at the step's call.
+   */
+  now(): number;
   /** Marks a change of the code. False for runs that were already past this place, and true for all others. */
   changed(name: string): boolean;
   /** Starts the function again with this body and an empty journal. Write `return run.continue(body)`. */

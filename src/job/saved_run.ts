@@ -75,6 +75,8 @@ export interface CallEntry {
   readonly of?: number | undefined;
   /** The number of restarts before the call. It is a part of the idempotency key. */
   readonly round?: number | undefined;
+  /** The hash of the function that has made the call. Default: that of the call before. */
+  readonly code?: string | undefined;
 }
 
 /** The state that a new journal inherits from the previous one. */
@@ -85,6 +87,8 @@ export interface Inheritance {
   readonly received?: readonly string[] | undefined;
   readonly starters?: readonly string[] | undefined;
   readonly notUndone?: readonly NotUndone[] | undefined;
+  /** When the function got its last outcome. After `run.continue`, the entry's `at` is the run's start. */
+  readonly lastOutcomeAt?: number | undefined;
 }
 
 /** The body as its schema has returned it. Without fields, the schema has changed nothing. */

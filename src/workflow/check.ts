@@ -91,7 +91,7 @@ export async function misfitOf(
     onRead: ignore,
     onRejection: ignore,
     onIgnored: ignore,
-    isInStep: () => false,
+    currentStep: () => undefined,
     bytes: () => 0,
     late: ignore,
   });

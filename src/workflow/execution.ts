@@ -332,7 +332,7 @@ export class Execution implements RunEngine {
         log.warn("A receive that was left open has taken a message. Await it, or close it with run.race", {
           name,
         }),
-      isInStep: () => this.#attempts.current !== undefined,
+      currentStep: () => this.#attempts.current?.call,
       bytes: () => this.work.text.bytes,
       late: (reason) => {
         log.error("A call came too late, and did nothing", { reason });

@@ -23,6 +23,7 @@ import type { Platform } from "../platform.ts";
 import { plainError } from "../util/plain_error.ts";
 import { type PromiseUse, watchUse } from "../util/watched_promise.ts";
 import type { StepWork } from "./attempts.ts";
+import { hashOfCode } from "./code_hash.ts";
 import { type Call, isValueLost, type Journal, type ScriptLine } from "./journal/journal.ts";
 import type { OutboxJob } from "./outbox.ts";
 import { type FunctionState, STUCK_RUN_ADVICE, STUCK_RUN_REASON } from "./plan.ts";
@@ -32,6 +33,8 @@ const MAX_BYTES = 32_000_000;
 
 const READ_FIRST =
   "allowReads does not cover reads beside an open call. Read before the branches, or in their steps";
+const CHANGING_VALUES =
+  "look outside steps for the clock, randomness, changing data or a variable that a step has set, and use run.now() or a step's value instead";
 
 export interface ReplayHost {
   /** Unix milliseconds. */
@@ -44,7 +47,8 @@ export interface ReplayHost {
   onRejection(reason: unknown): void;
   /** Reports a message for a receive that the function had gone past, or has never awaited. */
   onIgnored(name: string): void;
-  isInStep(): boolean;
+  /** Returns the step or undo whose function is the caller. */
+  currentStep(): Call | undefined;
   /** The size of the stored journal. */
   bytes(): number;
   /** Reports a call that has broken rule 1. */
@@ -69,6 +73,8 @@ interface MadeCall extends CallWork {
   readonly use?: PromiseUse;
   /** The turn that has made it. */
   readonly turn: number;
+  /** The value of `run.now()` in that turn. */
+  readonly now: number;
   /** The calls that lose when this one ends, for each of its races. */
   readonly races: (readonly Call[])[];
 }
@@ -105,6 +111,8 @@ export class Replay implements FunctionState {
   readonly #changes = new Map<string, boolean>();
   /** The number of the journal's lines that the function has repeated or added. */
   #position = 0;
+  /** The latest time among the outcomes that the function has got. Workers' clocks differ. */
+  #now: number;
   #isInTurn = false;
   /** The last turn in which the function has made a call. */
   #calledIn = 0;
@@ -124,6 +132,7 @@ export class Replay implements FunctionState {
 
   constructor(journal: Journal, host: ReplayHost) {
     this.#journal = journal;
+    this.#now = journal.beganAt;
     this.#host = host;
   }
 
@@ -245,6 +254,7 @@ export class Replay implements FunctionState {
     const made = this.#made.get(call) as MadeCall;
     const { value, error, failure } = call.outcome as CallOutcome;
     made.place = this.#position++;
+    this.#now = Math.max(this.#now, call.outcome?.at ?? 0);
     this.#open.delete(call);
     for (const loser of made.races.flat()) if (loser !== call) this.#lose(loser);
     const { resolve, reject } = made.pending as PromiseWithResolvers<unknown>;
@@ -267,10 +277,10 @@ export class Replay implements FunctionState {
   }
 
   /** Frees the value, the promise and the closure of a call that has succeeded, unless an undo needs them. */
-  #release(call: Call, { step, undo, place, turn }: MadeCall): void {
+  #release(call: Call, { step, undo, place, turn, now }: MadeCall): void {
     if ((call.kind !== "step" && call.kind !== "child") || undo || call.outcome?.left === "undos") return;
     const settled = step && { step: { settings: step.settings, work: noWork } };
-    this.#made.set(call, { ...settled, place: place as number, turn, races: [] });
+    this.#made.set(call, { ...settled, place: place as number, turn, now, races: [] });
     this.#journal.dropValue(call);
   }
 
@@ -346,7 +356,7 @@ export class Replay implements FunctionState {
   }
 
   #mayCall(what: string): boolean {
-    if (this.#host.isInStep())
+    if (this.#host.currentStep())
       throw new NotSupportedError(`Cannot call ${what} inside a step. Call it between steps`);
     return this.#isOnTime(`calls ${what}`);
   }
@@ -363,7 +373,8 @@ export class Replay implements FunctionState {
       if (oldest && this.#made.get(oldest)?.turn !== this.turns) this.unordered.add(call.name);
       this.#position += 1;
       this.#calledIn = this.turns;
-      this.#made.set(call, { ...work, pending, use: watchUse(pending.promise), races: [], turn: this.turns });
+      const use = watchUse(pending.promise);
+      this.#made.set(call, { ...work, pending, use, races: [], turn: this.turns, now: this.#now });
       this.#open.add(call);
       this.#callOf.set(pending.promise, call);
     }
@@ -388,7 +399,8 @@ export class Replay implements FunctionState {
     }
     if (journal.halt !== undefined) return undefined;
     this.isRepeating = false;
-    return this.outgrows(asked, 1) ? undefined : journal.addCall({ ...asked, at: this.#host.now() });
+    if (this.outgrows(asked, 1)) return undefined;
+    return journal.addCall({ ...asked, at: this.#host.now(), code: hashOfCode(this.#host.workflow) });
   }
 
   /** If the journal has no room for more of a call, fails the run and returns the error. */
@@ -450,6 +462,13 @@ export class Replay implements FunctionState {
   /** True if a wait has ended without its signal, or has lost a race. */
   leftSignal(call: Call): boolean {
     return this.losers.has(call) || (this.#made.get(call)?.place !== undefined && !call.outcome?.value);
+  }
+
+  /** A step gets the time of its call, so that neither its attempt nor a parallel branch changes that. */
+  now(): number {
+    const step = this.#host.currentStep();
+    const made = step && this.#made.get(this.#journal.calls[step.of ?? step.number] as Call);
+    return made?.now ?? this.#now;
   }
 
   changed(name: string): boolean {
@@ -526,11 +545,18 @@ export class Replay implements FunctionState {
     const recorded = `${line.type === "end" ? "the end of " : ""}${describe(line.call)}`;
     const when = line === this.#next ? "here" : "later";
     if (this.blocked === undefined) this.blockedAt = line.call;
-    const ofReads = this.#host.workflow.allowsReads
-      ? ". If a read's result has changed, it belongs in a step"
-      : "";
-    this.blocked ??= `The code does not fit the journal: it ${what}, and the journal has ${recorded} ${when}. Roll back, or use run.changed${ofReads}`;
+    const advice = adviceFor(line.call, this.#host.workflow);
+    this.blocked ??= `The code does not fit the journal: it ${what}, and the journal has ${recorded} ${when}. ${advice}`;
   }
+}
+
+/** Returns the likely cure for a function that has not repeated this call. */
+function adviceFor({ code }: Call, workflow: Workflow): string {
+  if (code === undefined) return `After a deploy, roll back or use run.changed. Otherwise ${CHANGING_VALUES}`;
+  if (code === hashOfCode(workflow))
+    return `The workflow's own function is unchanged, so ${CHANGING_VALUES}. If a deploy has changed one of its helpers, use run.changed`;
+  const ofReads = workflow.allowsReads ? ". If a read's result has changed, it belongs in a step" : "";
+  return `Roll back, or use run.changed${ofReads}`;
 }
 
 function noWork(): void {}

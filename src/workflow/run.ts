@@ -168,6 +168,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
       ignoreRejection(race);
       return race;
     },
+    now: (): number => replay.now(),
     changed(name: string): boolean {
       purposeOf("changed", name);
       return replay.changed(name);

@@ -3,10 +3,9 @@
  *
  * @module
  */
-import type { Workflow } from "../define/workflow.ts";
 import { describeFailure } from "../errors.ts";
-import { hashOf } from "../util/hash.ts";
 import { backoffMs } from "./attempts.ts";
+import { hashOfCode } from "./code_hash.ts";
 import { STUCK_RUN_REASON } from "./plan.ts";
 import type { Replay } from "./replay.ts";
 import {
@@ -55,8 +54,4 @@ export function stalled(
     (last, delayMs) => suspended(last, Math.min(until, now + delayMs)),
     blockedAt?.label,
   );
-}
-
-function hashOfCode({ allowsReads, fn }: Workflow): string {
-  return hashOf(`${allowsReads} ${fn}`);
 }

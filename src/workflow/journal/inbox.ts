@@ -81,5 +81,9 @@ export function inheritanceOf(journal: Journal, unread: readonly Signal[], start
     received: some([...journal.received].slice(starter ? -MAX_REMEMBERED_BY_NEXT : -MAX_REMEMBERED)),
     starters: some(unread.flatMap(([name]) => (starters.has(name) ? name : []))),
     notUndone: some(starter ? notUndone.map((one) => ({ ...one, isEarlier: true })) : notUndone),
+    lastOutcomeAt: journal.script.reduce(
+      (latest, { type, call }) => Math.max(latest, (type === "end" && call.outcome?.at) || 0),
+      journal.beganAt,
+    ),
   };
 }

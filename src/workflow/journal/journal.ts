@@ -89,6 +89,8 @@ export class Journal {
   parsed: ParsedBody | undefined;
   /** When the run began, or was last restarted. */
   since = 0;
+  /** The value of `run.now()` before the first outcome. A `rewind` keeps it. */
+  beganAt = 0;
   round = 0;
   /** The characters that its log lines take. */
   logLength = 0;
@@ -111,7 +113,8 @@ export class Journal {
   }
 
   addCall(entry: Omit<CallEntry, "type" | "round">): Call {
-    this.add({ type: "call", ...entry, round: this.round || undefined });
+    const code = entry.code === this.calls.at(-1)?.code ? undefined : entry.code;
+    this.add({ type: "call", ...entry, round: this.round || undefined, code });
     return this.calls.at(-1) as Call;
   }
 
@@ -276,6 +279,7 @@ export class Journal {
         this.starters = entry.starters ?? [];
         this.inherited = entry.notUndone ?? [];
         this.since = entry.at;
+        this.beganAt = Math.max(entry.at, entry.lastOutcomeAt ?? 0);
         for (const name of entry.received ?? []) this.received.add(name);
         return;
       case "change":
@@ -383,6 +387,7 @@ export class Journal {
       number: this.calls.length,
       label: count === 1 ? name : `${name} #${count}`,
       count,
+      code: entry.code ?? this.calls.at(-1)?.code,
       isStarted: false,
       isCut: false,
       isClosed: false,

@@ -310,6 +310,22 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     },
   },
   {
+    name: "a branch on run.now() survives its sleep",
+    app: ({ record }) => {
+      const reminders = queue("run-reminders").workflow(async (run) => {
+        const dueAt = (await run.step("plan", () => run.now())) + 300;
+        const askedAt = run.now();
+        const stored = await run.step("store", () => askedAt);
+        if (run.now() < dueAt) await run.sleep("until due", new Date(dueAt));
+        await run.sleep("once more", 20);
+        await run.step("remind", () => record("remind"));
+        return [stored === askedAt, run.now() >= dueAt];
+      });
+      return { queues: [reminders], start: (producer) => producer.enqueue(reminders, null, { id: "R-1" }) };
+    },
+    expected: { recorded: ["remind"], results: { "R-1": [true, true] } },
+  },
+  {
     name: "120 steps in turn run once each",
     app: ({ record }) => {
       let calls = 0;
