@@ -8,15 +8,22 @@ import type { AppContext, ContextRequest, CreateContext } from "../../src/define
 import type { Around } from "../../src/define/options.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { Producer } from "../../src/producer/producer.ts";
-import { callable, options, validate } from "../../src/util/validate.ts";
+import { callable, flag, options, validate } from "../../src/util/validate.ts";
 import { type DrainDeps, drain } from "../../src/worker/drain/drain.ts";
 import { launchWorker } from "../../src/worker/worker.ts";
-import { type StepAttempt, stepWrapperOf, wrapSteps } from "../../src/workflow/step_wrappers.ts";
+import {
+  type ReplayRule,
+  replayAfterSteps,
+  type StepAttempt,
+  stepWrapperOf,
+  wrapSteps,
+} from "../../src/workflow/step_wrappers.ts";
 import { withApp } from "../app/app_definition.ts";
 import type { Host } from "../app/host.ts";
 import type { BaseJobs, JobsMethods } from "../app/jobs.ts";
 import { TEST_SEAM, type TestSeam } from "../app/test_seam.ts";
 import { hostedTestWorker, type TestOptions, type TestResult, type TestWorker } from "./test_worker.ts";
+import { printWarnings } from "./warnings.ts";
 
 type TestContext = Partial<AppContext>;
 type Steps = Readonly<Record<string, (step: Pick<StepAttempt, "attempt">) => unknown>>;
@@ -27,6 +34,11 @@ export interface TestJobsOptions extends TestOptions {
   readonly context?: TestContext | ((job: ContextRequest) => TestContext | Promise<TestContext>);
   /** Replaces the work of the steps with these names. The name `undo charge` replaces that step's undo. */
   readonly steps?: Steps;
+  /**
+   * False to replay workflows only after their waits. By default they are also replayed after each step, so
+   * that a step's write to a variable of its workflow is lost, as it can be in production.
+   */
+  readonly replayAfterSteps?: boolean;
 }
 
 export interface TestJobs extends TestWorker {
@@ -47,7 +59,11 @@ const OPTIONS = options({
   now: v.optional(v.date("a valid Date")),
   context: v.optional(v.unknown()),
   steps: v.optional(v.record(v.string(), callable(), "functions by the names of steps")),
+  replayAfterSteps: v.optional(flag),
 });
+
+/** Each replay repeats all calls. So beyond this many, a step in a loop causes only one. */
+const MAX_REPLAYED_CALLS = 50;
 
 /**
  * While the result is open, `jobs` uses memory and the test's clock, whatever its `broker` is.
@@ -65,10 +81,14 @@ export function testJobs(jobs: BaseJobs, given: TestJobsOptions = {}): TestJobs 
   if (seam.host !== undefined)
     throw new Error("Another test has these jobs. Close it first, and do not run such tests concurrently");
   validate(OPTIONS, given, "for testJobs");
-  const { now, context, steps = {} } = given;
+  const { now, context, steps = {}, replayAfterSteps: replays = true } = given;
   const unused = new Set(Object.keys(steps));
   const own = withApp(jobs.worker(), { createContext: context === undefined ? context : creatorOf(context) });
-  const worker = { ...own, around: replacing(steps, unused, own.around) };
+  const worker = {
+    ...own,
+    log: own.log ?? printWarnings,
+    around: withSteps(steps, unused, replays, own.around),
+  };
   /** The jobs that have ended while the app waited for a result. */
   const earlier: TestResult[] = [];
   const result: TestWorker["result"] = async (queue, id) => {
@@ -85,6 +105,7 @@ export function testJobs(jobs: BaseJobs, given: TestJobsOptions = {}): TestJobs 
     { now },
     {
       drain,
+      log: worker.log,
       enqueue: (...job) => app().enqueue(...job),
       onPorts: (ports) => (seam.host = testHost(ports, worker, result)),
     },
@@ -115,9 +136,24 @@ function creatorOf(context: unknown): CreateContext {
     isDisposable ? Object.create(Object(context), { [Symbol.asyncDispose]: { value() {} } }) : context;
 }
 
-function replacing(steps: Steps, unused: Set<string>, around: Around = (run) => run()): Around {
+function newReplayRule(): ReplayRule {
+  const seen = new Set<string>();
+  return (work, calls) => {
+    const isNew = !seen.has(String(work));
+    seen.add(String(work));
+    return isNew || calls <= MAX_REPLAYED_CALLS;
+  };
+}
+
+function withSteps(
+  steps: Steps,
+  unused: Set<string>,
+  replays: boolean,
+  around: Around = (run) => run(),
+): Around {
   return (run, jobs) =>
     around(() => {
+      if (replays) replayAfterSteps(jobs[0], newReplayRule());
       const outer = stepWrapperOf(jobs[0]) ?? ((work: () => unknown) => work());
       wrapSteps(jobs[0], (work, step) => {
         const name = step.isUndo ? `undo ${step.name}` : step.name;

@@ -135,16 +135,18 @@ interface TestHost {
   /** Receives a run after each of its deliveries. */
   readonly onRun?: (run: JobDetails) => void;
   readonly randomId?: () => string;
+  /** Receives the warnings of producers. */
+  readonly log?: WorkerDefinition["log"];
   readonly enqueue?: Producer["enqueue"];
   /** Receives the store and the clock of the test. */
   readonly onPorts?: (ports: Pick<DrainDeps, "broker" | "platform">) => void;
 }
 
-/** Returns a worker for one test. Its jobs are kept in memory, and nothing is logged. */
+/** Returns a worker for one test. Its jobs are kept in memory. */
 export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions, host: TestHost): TestWorker {
   let skippedMs = 0;
   const own = testPlatform(() => skippedMs, now?.getTime());
-  const platform = { ...own, randomId: host.randomId ?? own.randomId };
+  const platform = { ...own, randomId: host.randomId ?? own.randomId, ...(host.log && { log: host.log }) };
   const rules = new BrokenRules(platform);
   const broker = new MemoryBroker({ now: platform.now, wallNow: platform.wallNow });
   host.onPorts?.({ broker, platform });

@@ -41,7 +41,7 @@ import { endOutput, reportHalt, reporting } from "./reporting.ts";
 import type { RunHost } from "./run.ts";
 import { allowReplay, isHeldBack, stalled } from "./stalls.ts";
 import { startFunction } from "./start.ts";
-import { stepWrapperOf } from "./step_wrappers.ts";
+import { replayRuleOf, stepWrapperOf } from "./step_wrappers.ts";
 import { RunStore } from "./store.ts";
 import {
   block,
@@ -205,6 +205,7 @@ export class Execution implements RunEngine {
       return this.#putOff();
     }
     this.#journal.onAdd = (entry) => this.#recorded(entry);
+    this.#journal.keepsValues = replayRuleOf(this.#job) !== undefined;
     // A drain would pay a request for the pages at each wake.
     if (this.#journal.wakesOften && this.#context.budget === undefined) text.keepSmall();
     if (isNew) text.set({ run: platform.randomId() });
@@ -283,6 +284,24 @@ export class Execution implements RunEngine {
       const outcome = chargeCrash(this.#run, this.#attempts, call, this.#replay.stepOf(call).settings);
       if (outcome !== undefined) await this.#settle(call, outcome);
     }
+  }
+
+  /** True if a test wants a replay after this step, and no running step or undo needs the old function. */
+  #replaysAfter(call: Call): boolean {
+    const [rule, replay] = [replayRuleOf(this.#job), this.#replay];
+    if (rule === undefined || !replay.awaits(call)) return false;
+    const isAtRest = this.#attempts.running.size + this.#attempts.late.length + replay.unstored.size === 0;
+    return isAtRest && rule(replay.stepOf(call).work, this.#journal.calls.length);
+  }
+
+  /** Replaces the function within this delivery, so that events, limits and the context see no difference. */
+  #replayAgain(): Promise<void> {
+    // Without `body`, that is read again. The old function may have changed it.
+    const { id, queue, key, tags, headers, enqueuedAt, group, delivery } = this.#job;
+    const job = { id, queue, key, tags, headers, enqueuedAt, group, delivery };
+    this.#replay = new Replay(this.#journal, this.#replayHost());
+    if (this.#interruption) this.#replay.interrupt(this.#interruption);
+    return startFunction(this.#workflow, this.#journal, this.#replay, job, this.#host as RunHost, false);
   }
 
   #newAttempts(): Attempts {
@@ -374,6 +393,7 @@ export class Execution implements RunEngine {
       // The step may have sent a signal to this run, so the known signals are out of date.
       lookups.signalsAt = 0;
       if (outcome !== undefined || this.#interruption === undefined) work.madeProgress();
+      if (outcome && this.#replaysAfter(call)) await this.#replayAgain();
       return outcome && this.#settle(call, outcome);
     }
     const { restart, hasTakenKept = false } = work.text.fields;

@@ -1,5 +1,5 @@
 /**
- * Lets the option `around` also wrap the steps of a run, as tracing does.
+ * Lets the option `around` also wrap the steps of a run, as tracing does, or ask for replays, as tests do.
  *
  * @module
  */
@@ -13,7 +13,11 @@ export interface StepAttempt {
 /** Calls `run`, and returns its result. A replay calls no step, and so no wrapper. */
 export type StepWrapper = (run: () => unknown, step: StepAttempt) => unknown;
 
+/** True if the function is to be replayed before it gets this step's outcome. `calls` counts the journal's. */
+export type ReplayRule = (work: (...args: never[]) => unknown, calls: number) => boolean;
+
 const wrappers = new WeakMap<object, StepWrapper>();
+const replayRules = new WeakMap<object, ReplayRule>();
 
 /** Call before the job's handler. */
 export function wrapSteps(job: object, wrapper: StepWrapper): void {
@@ -22,4 +26,13 @@ export function wrapSteps(job: object, wrapper: StepWrapper): void {
 
 export function stepWrapperOf(job: object): StepWrapper | undefined {
   return wrappers.get(job);
+}
+
+/** Call before the job's handler. */
+export function replayAfterSteps(job: object, rule: ReplayRule): void {
+  replayRules.set(job, rule);
+}
+
+export function replayRuleOf(job: object): ReplayRule | undefined {
+  return replayRules.get(job);
 }

@@ -94,6 +94,8 @@ export class Journal {
   round = 0;
   /** The characters that its log lines take. */
   logLength = 0;
+  /** True if the function may be replayed again without a new load. */
+  keepsValues = false;
   #counts = new Map<string, number>();
   #waits = 0;
   #hadWorkWithoutUndo = false;
@@ -120,7 +122,7 @@ export class Journal {
 
   /** Frees the value of a call that has ended. The store still has it. */
   dropValue({ outcome }: Call): void {
-    if (outcome?.value !== undefined) Object.assign(outcome, { value: undefined });
+    if (outcome?.value !== undefined && !this.keepsValues) Object.assign(outcome, { value: undefined });
   }
 
   /** True if the run has waited so often that it will probably wait again. */
