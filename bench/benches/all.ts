@@ -28,6 +28,7 @@ import { requests } from "./requests.ts";
 import { rule } from "./rule.ts";
 import { steps } from "./steps.ts";
 import { tcp } from "./tcp.ts";
+import { wakes } from "./wakes.ts";
 
 export const BENCHES: readonly Bench[] = [
   edge,
@@ -52,6 +53,7 @@ export const BENCHES: readonly Bench[] = [
   list,
   growth,
   journals,
+  wakes,
   fleet,
   core,
   cold,

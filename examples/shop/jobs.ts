@@ -32,27 +32,25 @@ export const Order = z.object({ item: z.string(), cents: z.int().positive() });
 export const paid: SignalName<{ cents: number }> = "paid";
 
 export const orders = queue("orders", { body: Order }).workflow(async (run) => {
-  const { db, stripe, tenant } = run.context;
   const { item, cents } = run.body;
-  const mark = (status: "shipped" | "cancelled") =>
+  const mark = ({ db }: Services, status: "shipped" | "cancelled") =>
     db.update(purchases).set({ status }).where(eq(purchases.id, run.id));
 
   await run.step(
     "open",
-    () => db.insert(purchases).values({ id: run.id, tenant, cents, status: "open" }).onConflictDoNothing(),
-    {
-      undo: () => mark("cancelled"),
-    },
+    ({ context: { db, tenant } }) =>
+      db.insert(purchases).values({ id: run.id, tenant, cents, status: "open" }).onConflictDoNothing(),
+    { undo: (_, { context }) => mark(context, "cancelled") },
   );
   await run.step(
     "charge",
-    ({ idempotencyKey }) =>
+    ({ idempotencyKey, context: { stripe, tenant } }) =>
       stripe.paymentIntents.create(
         { amount: cents, currency: "eur", metadata: { order: run.id, tenant } },
         { idempotencyKey },
       ),
     {
-      async undo({ id }, { idempotencyKey }) {
+      async undo({ id }, { idempotencyKey, context: { stripe } }) {
         // Once the payment is cancelled, it cannot arrive late.
         const { status } = await stripe.paymentIntents.retrieve(id);
         if (status === "succeeded") await stripe.refunds.create({ payment_intent: id }, { idempotencyKey });
@@ -62,9 +60,9 @@ export const orders = queue("orders", { body: Order }).workflow(async (run) => {
   );
   const payment = await run.waitFor(paid, { timeout: "1 day" });
   if (payment?.cents !== cents) throw new Error("The order was not paid");
-  await run.step("ship", () => {
+  await run.step("ship", ({ context }) => {
     if (item === "piano") throw new PermanentError("It is too heavy");
-    return mark("shipped");
+    return mark(context, "shipped");
   });
   await run.enqueue(mails, { subject: `Your ${item} is on its way` }, { key: run.key });
 });

@@ -96,7 +96,8 @@ export function jobsOn<Own extends Host>(
   given: JobsOptions,
   newContext: () => AsyncContext | undefined,
 ): JobsParts<Own> {
-  const settings = resolveSettings(given, newContext);
+  const waitUntil = (work: Promise<unknown>): void => void host.waitUntil(Promise.resolve(work));
+  const settings = resolveSettings(given, newContext, waitUntil);
   const seam: TestSeam = {};
   const { partitions } = settings;
   const createWatched = (own: Settings): Own => watchedHost(createHost(own), own);

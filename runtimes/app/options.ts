@@ -41,6 +41,13 @@ export type { Variables };
 // deno-lint-ignore no-explicit-any
 type OwnEnv = /* biome-ignore lint/suspicious/noExplicitAny: only the caller knows its bindings */ any;
 
+interface FromHost {
+  /** A Worker's bindings, or the variables of the process. */
+  readonly env: OwnEnv;
+  /** Keeps the invocation that runs the job alive for this work, like a Worker's `ctx.waitUntil`. */
+  readonly waitUntil: (work: Promise<unknown>) => void;
+}
+
 /** The options are the same on every runtime. */
 export interface JobsOptions extends WorkerOptions, PartitionOptions {
   /** The queues with their handlers. An app that only enqueues needs none. */
@@ -48,13 +55,11 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
   /** @deprecated Use `queues`, and `context` for a Worker's bindings. */
   readonly worker?: DefinitionSource<OwnEnv>;
   /**
-   * Returns `job.context` or `run.context`, before a handler or a workflow's function begins. If it throws,
-   * that is a failed attempt. Afterwards Eddy calls its `Symbol.asyncDispose` or `Symbol.dispose`. `env` has
-   * a Worker's bindings, or the variables of the process. Declare its type in `Register`.
+   * Returns the `context` of a job or of a run's steps, before a handler or a workflow's function begins. If
+   * it throws, that is a failed attempt. Afterwards Eddy calls its `Symbol.asyncDispose` or `Symbol.dispose`.
+   * Declare its type in `Register`.
    */
-  readonly context?:
-    | ((job: ContextRequest & { readonly env: OwnEnv }) => AppContext | Promise<AppContext>)
-    | undefined;
+  readonly context?: ((job: ContextRequest & FromHost) => AppContext | Promise<AppContext>) | undefined;
   /**
    * Returns headers for each new job, in the caller's async context. Undefined values are left out. In a
    * handler, the running job's headers fill the gaps.
@@ -126,7 +131,11 @@ const BROKER = v.custom(
   "a URL, or a function that creates the broker",
 );
 
-export function resolveSettings(given: JobsOptions, newContext: () => AsyncContext | undefined): Settings {
+export function resolveSettings(
+  given: JobsOptions,
+  newContext: () => AsyncContext | undefined,
+  waitUntil: FromHost["waitUntil"],
+): Settings {
   const schema = options({
     ...v.entriesFromList(
       given?.queues === undefined ? ["worker", ...workerFields()] : workerFields(),
@@ -203,7 +212,7 @@ export function resolveSettings(given: JobsOptions, newContext: () => AsyncConte
       if (source === undefined)
         throw new InvalidOptionError("These jobs have no handlers. Pass queues to createJobs");
       const definition = withOptions(definitionOf(source, env), queues ? {} : workerOptions);
-      const createContext = context && ((job: ContextRequest) => context({ ...job, env }));
+      const createContext = context && ((job: ContextRequest) => context({ ...job, env, waitUntil }));
       const own = withListener(withApp(definition, { createContext, headers, onFailure }), on);
       return onError ? { ...own, onError } : own;
     },

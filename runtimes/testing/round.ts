@@ -118,8 +118,9 @@ export class Round {
   }
 
   #watchedRun(run: Run, job: Job<unknown>, { queue }: QueueHandler, { steps }: Workflow): Run {
-    // Reading `run.context` would force a replay. A context without a disposer can serve the whole round.
-    if (!disposerOf(job.context)) Object.defineProperty(run, "context", { value: job.context });
+    // Reading `run.context` forces a replay. A context without a disposer can serve the whole round.
+    const [{ context }, isLasting] = [job, !disposerOf(job.context)];
+    Object.defineProperty(run, "context", { enumerable: false });
     let count = 0;
     const step: Run["step"] = (name, work, options) => {
       if (typeof work !== "function") return run.step(name, work, options);
@@ -167,7 +168,9 @@ export class Round {
             : method,
         ]),
       ) as Methods;
-    return unwatched({ ...run, ...sending, step, log: unwatched(run.log) });
+    const watched = unwatched({ ...run, ...sending, step, log: unwatched(run.log) });
+    const get = (): unknown => (isLasting ? context : run.context);
+    return Object.defineProperty(watched, "context", { get, enumerable: true });
   }
 
   async #attempt<T>(

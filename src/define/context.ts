@@ -1,5 +1,5 @@
 /**
- * The types of an app's context: the value that its handlers get as `job.context` and `run.context`.
+ * The types of an app's context: the value that handlers and steps get as `context`.
  *
  * @module
  */

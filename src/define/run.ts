@@ -6,13 +6,17 @@
 
 import type { Log } from "../log.ts";
 import type { Duration } from "../util/duration.ts";
+import type { WithContext } from "./context.ts";
 import type { EnqueueOptions, QueueRef } from "./enqueue_options.ts";
 import type { Job } from "./job.ts";
 import type { JobResult, Returning } from "./result_type.ts";
 import type { InvokeOptions, SignalName, StepOptions, WaitOptions } from "./wait_options.ts";
 
-/** One attempt of a step, as the step's function receives it. */
-export interface Step {
+/**
+ * One attempt of a step or an undo, as its function receives it. Take the app's `context` from here: a run
+ * that reads `run.context` is replayed after each wait.
+ */
+export interface Step extends WithContext {
   /**
    * Aborted when the attempt must stop. Pass it on to everything that the step waits for. If a step has
    * taken it and the worker is interrupted, the step runs again, even if it returns.
@@ -114,7 +118,7 @@ export interface Run<Body = unknown, Input = Body>
   race<Calls extends Record<string, Promise<unknown>>>(calls: Calls): Promise<RaceWinner<Calls>>;
   /**
    * Returns when the function got its last outcome, or else when the run began, in Unix milliseconds. Unlike
-   * `Date.now()`, it is the same in every replay. In a step and its undo, it keeps its value at the step's call.
+   * `Date.now()`, it is the same in every replay. A step and its undo get its value at the step's call.
    */
   now(): number;
   /** Marks a change of the code. False for runs that were already past this place, and true for all others. */

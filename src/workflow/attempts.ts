@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { AppContext } from "../define/context.ts";
 import type { ErrorSite } from "../define/on_error.ts";
 import type { Step } from "../define/run.ts";
 import { encodeValue } from "../define/values.ts";
@@ -34,6 +35,8 @@ interface AttemptsDeps extends Pick<Step, "pauseKey"> {
   readonly log: Log;
   readonly spending: JobSpending | undefined;
   readonly around: StepWrapper | undefined;
+  /** Returns the app's context for this delivery. It is disposed only after the `stragglers`. */
+  context(): unknown;
   failed(error: unknown, site: ErrorSite): void;
   keyOf(call: Call): string;
   /** Resolves when the broker has the journal as it is now. Rejects if the run is interrupted first. */
@@ -182,6 +185,7 @@ export class Attempts {
     });
     const step: Step = {
       attempt: call.failures + 1,
+      context: this.#deps.context() as AppContext,
       get idempotencyKey(): string {
         return keyOf(call);
       },

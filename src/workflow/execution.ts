@@ -316,6 +316,7 @@ export class Execution implements RunEngine {
       log,
       spending,
       around: stepWrapperOf(this.#job),
+      context: () => this.#job.scope?.value,
       failed: (error, site) => {
         this.#mustReplay = true;
         this.#context.failed(error, { ...site, id: this.#job.delivery.id });

@@ -13,7 +13,7 @@ export interface StepAttempt {
 /** Calls `run`, and returns its result. A replay calls no step, and so no wrapper. */
 export type StepWrapper = (run: () => unknown, step: StepAttempt) => unknown;
 
-/** True if the function is to be replayed before it gets this step's outcome. `calls` counts the journal's. */
+/** True to replay the function before it gets a step's outcome. `calls` is the number of calls so far. */
 export type ReplayRule = (work: (...args: never[]) => unknown, calls: number) => boolean;
 
 const wrappers = new WeakMap<object, StepWrapper>();

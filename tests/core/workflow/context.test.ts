@@ -110,6 +110,22 @@ describe("context", () => {
     await jobs.close();
   });
 
+  test("with a disposer lets interruptEverywhere skip replays, if only steps read it", async () => {
+    const starts: number[] = [];
+    const orders = queue("orders").workflow(async (run) => {
+      starts.push((starts.pop() as number) + 1);
+      await run.sleep("wait", "1h");
+      return run.step("read", ({ context }) => Object(context).id);
+    });
+    await interruptEverywhere(appOf({ queues: [orders], context: tracked([]) }).worker(), async (jobs) => {
+      starts.push(0);
+      await jobs.enqueue(orders, 0, { id: "a" });
+      await jobs.run();
+      expect(await jobs.result(orders, "a")).toBe("a");
+    });
+    expect([starts[0], starts.at(-1)]).toEqual([2, 1]);
+  });
+
   test("is not needed for a replay, unless the function itself uses it", async () => {
     const orders = (decides: boolean) =>
       queue("orders").workflow(async (run) => {

@@ -3,7 +3,7 @@ import { Database } from "bun:sqlite";
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createJobs, type JobsOptions, queue } from "../../../runtimes/app/mod.ts";
-import type { Run, WorkflowOptions } from "../../../src/mod.ts";
+import type { Run, Step, WorkflowOptions } from "../../../src/mod.ts";
 import { until } from "../../support/until.ts";
 import { fail } from "./app.ts";
 
@@ -334,4 +334,59 @@ test("a step that goes on after it has lost its race does not get the context of
   await app.wake("north");
   await app.wake("north");
   expect(seen).toEqual([seen[0], seen[0]]);
+});
+
+describe("a step's own context", () => {
+  /** Each context notes whether it was disposed. */
+  function contexts() {
+    let made = 0;
+    const uses: { readonly place: string; readonly number: number; readonly isDisposed: boolean }[] = [];
+    const create = () => {
+      const own = { number: ++made, isDisposed: false };
+      return Object.assign(own, { [Symbol.dispose]: () => Object.assign(own, { isDisposed: true }) });
+    };
+    const use = (place: string, { context }: Step) => void uses.push({ place, ...Object(context) });
+    return { create, use, uses };
+  }
+
+  test("costs no replay, and is that of each wake, also in a sub-workflow and its undos", async () => {
+    const { create, use, uses } = contexts();
+    const hold = (run: Run) =>
+      run.step("hold", (step) => use("hold", step), { undo: (_, step) => use("undo", step) });
+    await using app = await start((run) => eachWake(run, () => hold(run)), create);
+    await app.begin("north");
+    const before = app.calls.north;
+    for (let n = 0; n < 3; n++) await app.wake("north");
+    await app.jobs.cancel(app.runs, "north");
+    await app.reaches("north", "cancelled");
+    expect(app.calls.north).toBe(before!);
+    expect(uses.map(({ place }) => place).join()).toBe("hold,hold,hold,undo,undo,undo");
+    expect(new Set(uses.map(({ number }) => number)).size).toBe(4);
+    expect(uses.filter(({ isDisposed }) => isDisposed)).toEqual([]);
+  });
+
+  test("is never disposed under a retry, a loser, or a step that outlasts its timeout and its delivery", async () => {
+    const { create, use, uses } = contexts();
+    const resumed = Promise.withResolvers<void>();
+    const straggle = async (place: string, step: Step) => {
+      use(place, step);
+      await resumed.promise;
+      use(place, step);
+    };
+    await using app = await start(async (run) => {
+      await run.step("flaky", (step) => use("flaky", step) ?? (step.attempt === 1 && fail()));
+      await run.race([run.step("loser", (step) => straggle("loser", step)), run.step("winner", () => {})]);
+      await run
+        .step("slow", (step) => straggle("slow", step), { timeout: 1, maxAttempts: 1 })
+        .catch(() => {});
+      await eachWake(run, () => run.step("later", (step) => use("later", step)));
+    }, create);
+    await app.begin("north");
+    await app.wake("north");
+    resumed.resolve();
+    await until("the stragglers have ended", () => uses.length === 7);
+    expect(uses.map(({ place }) => place).join()).toBe("flaky,flaky,loser,slow,later,loser,slow");
+    expect(uses[4]?.number).toBeGreaterThan(uses[6]?.number as number);
+    expect(uses.filter(({ isDisposed }) => isDisposed)).toEqual([]);
+  });
 });

@@ -31,6 +31,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   list: 12,
   growth: 12,
   journals: 2,
+  wakes: 2,
   fleet: 8,
   core: 10,
   cold: 4,

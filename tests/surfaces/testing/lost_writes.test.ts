@@ -1,4 +1,5 @@
 /** `testJobs` replays after each step, and prints warnings. */
+// biome-ignore-all lint/suspicious/noAssignInExpressions: the steps are there to make these writes
 import { afterEach, describe, expect, mock, spyOn, test } from "bun:test";
 import { createJobs, type JobsOptions, PermanentError, queue, type Run } from "../../../runtimes/app/mod.ts";
 import { type TestJobsOptions, testJobs } from "../../../runtimes/testing.ts";
@@ -161,7 +162,7 @@ test.each<[string, (run: Run, see: (value: unknown) => void) => unknown]>([
       run.write("a");
       await run.step(
         "flaky",
-        ({ attempt }) => (see(attempt), attempt < 3 && Promise.reject(new Error("no"))),
+        ({ attempt }) => see(attempt) ?? (attempt < 3 && Promise.reject(new Error("no"))),
       );
       run.log.info("goes on");
       await run.sleep("rest", "1h");
@@ -193,8 +194,8 @@ test.each<[string, (run: Run, see: (value: unknown) => void) => unknown]>([
       {
         log: (_, message) => see(message),
         on: ({ type }) => (type === "started" || type === "finished") && see(type),
-        around: (next) => (see("around"), next()),
-        context: () => (see("context"), { [Symbol.dispose]: () => see("disposed") }),
+        around: (next) => see("around") ?? next(),
+        context: () => see("context") ?? { [Symbol.dispose]: () => see("disposed") },
       },
     );
     const calls = run?.calls?.map(({ name, state, value, attempts }) => [name, state, value, attempts]);
