@@ -26,7 +26,7 @@ import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
 import type { HistoryReply, HistoryRequest } from "./port/history.ts";
 import type { JobWatchMethods, Watch } from "./port/job_watch.ts";
 import type { QueueRecord, RecordMethods, RecordSummary } from "./port/records.ts";
-import type { QueueRules } from "./port/rules.ts";
+import type { KeyLimitMethods, QueueRules } from "./port/rules.ts";
 import type { Signal, SignalMethods, Wait } from "./port/signals.ts";
 import type { SurveyMethods } from "./port/survey.ts";
 
@@ -635,7 +635,7 @@ interface ConsumingMethods extends JobWatchMethods {
 }
 
 /** Optional methods that inspect and change jobs, for commands, the HTTP API and the dashboard. */
-interface ManagingMethods extends GroupMethods, SignalMethods {
+interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
   /** Counts the jobs. Needs the capability `sizes`. */
   sizes?(): Promise<QueueSizes>;
 
@@ -749,7 +749,8 @@ export * from "./port/groups.ts";
 export * from "./port/history.ts";
 export * from "./port/job_watch.ts";
 export * from "./port/records.ts";
-export type { KeyRules, QueueRules, Rate } from "./port/rules.ts";
+export type { KeyLimit, KeyLimitMethods, KeyRules, LimitedKey, QueueRules, Rate } from "./port/rules.ts";
+export { MAX_LIMITED_KEYS } from "./port/rules.ts";
 export type { QueueOutlook, SurveyedQueue, SurveyMethods } from "./port/survey.ts";
 
 /** The longest error that is stored with a dead letter or a retry, in characters. */

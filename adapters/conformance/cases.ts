@@ -21,6 +21,7 @@ import { historyCases } from "./cases/history.ts";
 import { idCases } from "./cases/ids.ts";
 import { jobWatchCases } from "./cases/job_watch.ts";
 import { jobCases } from "./cases/jobs.ts";
+import { keyLimitCases } from "./cases/key_limits.ts";
 import { keyCases, uniqueCases } from "./cases/keys.ts";
 import { leaseCases } from "./cases/lease.ts";
 import { lifeCases } from "./cases/life.ts";
@@ -56,6 +57,7 @@ export const cases: readonly ConformanceCase[] = [
   ...appendCases,
   ...cancelCases,
   ...changedRateCases,
+  ...keyLimitCases,
   ...groupCases,
   ...signalCases,
   ...childCases,

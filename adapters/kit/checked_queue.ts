@@ -19,6 +19,7 @@ import {
 } from "./checks.ts";
 import { BrokerError, QueueAbsentError } from "./core.ts";
 import { claimWithMemo, exchangeWithMemo, peekOptions } from "./deprecated.ts";
+import { checkedKeyLimit } from "./key_limits.ts";
 import { checkRecordWrites } from "./records.ts";
 import { type QueueMethods, wrapQueue } from "./wrap_queue.ts";
 
@@ -144,6 +145,7 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
       return queue.writeRecords(writes, jobs);
     },
     pause: (forMs) => queue.pause(checkedPause(forMs)),
+    limitKey: (key, limit) => queue.limitKey(checkedId("limit a key", key), checkedKeyLimit(limit)),
   };
 }
 

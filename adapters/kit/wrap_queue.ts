@@ -42,6 +42,8 @@ const PURPOSE_OF = {
   changeGroup: "managing",
   pause: "managing",
   resume: "managing",
+  limitKey: "managing",
+  limitedKeys: "managing",
   readRecords: "managing",
   writeRecords: "managing",
   moveOut: "moving",

@@ -11,6 +11,8 @@ import type {
   GroupQuery,
   JobListener,
   JobState,
+  KeyLimit,
+  LimitedKey,
   NewJob,
   PeekedJob,
   PeekOptions,
@@ -201,6 +203,14 @@ export class MemoryQueue implements BrokerQueue {
 
   async resume(): Promise<void> {
     this.#store.resume();
+  }
+
+  async limitKey(key: string, limit?: KeyLimit): Promise<boolean> {
+    return this.#store.limitKey(key, limit, this.#connection.at().now);
+  }
+
+  async limitedKeys(): Promise<readonly LimitedKey[]> {
+    return this.#store.limitedKeys();
   }
 
   async groups(query: GroupQuery): Promise<readonly StoredGroup[]> {

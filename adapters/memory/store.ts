@@ -6,6 +6,8 @@ import type {
   Enqueued,
   FollowUp,
   JobState,
+  KeyLimit,
+  LimitedKey,
   NewJob,
   Overdue,
   PeekedJob,
@@ -17,6 +19,7 @@ import type {
   Settlement,
   SettleResult,
 } from "../../src/broker.ts";
+import { MAX_LIMITED_KEYS } from "../../src/broker.ts";
 import { hasRate, searchFor } from "../kit/core.ts";
 import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
@@ -118,7 +121,7 @@ export class QueueStore {
       makeReady: (job) => this.#makeReady(job, at().now),
       notify: (id) => this.#notify(id),
       urge: (job) => {
-        if (!hasRate(this.#rules)) return;
+        if (!hasRate(this.#rules) && this.#turns.limits === undefined) return;
         this.#urged.add(job);
         this.#news();
       },
@@ -201,13 +204,35 @@ export class QueueStore {
     this.#rules = rules;
     if (rules.rate !== undefined) this.#recent = underNewRate(rules.rate, this.#recent, now);
     this.#turns.rules = rules.perKey ?? {};
+    this.#applyNewRate(now);
+    for (const key of new Set([...this.#turns.all()].map((job) => job.key as string)))
+      this.#callNext(key, now);
+    this.#news();
+  }
+
+  limitKey(key: string, limit: KeyLimit | undefined, now: number): boolean {
+    const limits = this.#turns.limits ?? new Map<string, KeyLimit>();
+    if (limit === undefined) {
+      if (!limits.delete(key)) return true;
+    } else if (limits.has(key) || limits.size < MAX_LIMITED_KEYS) limits.set(key, limit);
+    else return false;
+    this.#turns.limits = limits;
+    this.#applyNewRate(now);
+    this.#callNext(key, now);
+    this.#news();
+    return true;
+  }
+
+  limitedKeys(): LimitedKey[] {
+    return [...(this.#turns.limits ?? [])].map(([key, limit]) => ({ key, ...limit }));
+  }
+
+  /** Brings forward the jobs that an earlier rate of their key has delayed. */
+  #applyNewRate(now: number): void {
     for (const job of this.#delayed.sorted().filter(({ place }) => place === "paced")) {
       this.#delayed.delete(job);
       this.#delay(job, "paced", Math.min(job.dueAt, this.#turns.readyAt(job.key as string, now)));
     }
-    for (const key of new Set([...this.#turns.all()].map((job) => job.key as string)))
-      this.#callNext(key, now);
-    this.#news();
   }
 
   get memo(): string | undefined {
@@ -552,6 +577,10 @@ export class QueueStore {
       // The next jobs of their keys are ready now, behind all others.
       hasKeys = some.some(({ key }) => key !== undefined);
       for (const job of some) {
+        if (this.#turns.isOverLimit(job)) {
+          this.#backInLine(job, now);
+          continue;
+        }
         jobs.push(job);
         bytes += readyJobSize(job);
         job.attempts += 1;
@@ -582,11 +611,16 @@ export class QueueStore {
       // It runs in the place of the job that was up next.
       for (const next of [...this.#ready.all()].filter(({ key }) => key === job.key)) {
         this.#ready.delete(next);
-        this.#turns.end(next, false);
-        this.#append(next, now);
+        this.#backInLine(next, now);
       }
     }
     return undefined;
+  }
+
+  /** Ends the turn of a job that was ready, because its key has no room. */
+  #backInLine(job: MemoryJob, now: number): void {
+    this.#turns.end(job, false);
+    this.#append(job, now);
   }
 
   /** Returns when a claim can take one of the urged jobs. Forgets a job that is no longer urgent. */

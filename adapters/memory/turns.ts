@@ -1,4 +1,4 @@
-import type { KeyRules, Rate } from "../../src/broker.ts";
+import type { KeyLimit, KeyRules, Rate } from "../../src/broker.ts";
 import { nextOfKeyAt } from "../kit/rate.ts";
 import { Remembered } from "../kit/remembered.ts";
 import { Fifo } from "./fifo.ts";
@@ -30,6 +30,8 @@ export class KeyTurns<J extends Keyed> {
   /** The last claim of each key, if keys have a rate: its time, the rate then, and the next job's time. */
   readonly #lastClaims = new Remembered<{ at: number; rate: Rate; nextAt: number }>(1);
   rules: KeyRules = {};
+  /** The limits of single keys. Undefined until the queue has had one. */
+  limits: Map<string, KeyLimit> | undefined;
   #waiting = 0;
 
   /** The number of jobs that wait in a line. */
@@ -60,8 +62,7 @@ export class KeyTurns<J extends Keyed> {
   takeNext(key: string, now: number): { job: J; at: number } | undefined {
     const line = this.#lines.get(key);
     if (line === undefined) return undefined;
-    const { running = Number.POSITIVE_INFINITY, ordered } = this.rules;
-    const isFree = line.upNext === 0 && line.inTurn < (ordered ? 1 : running);
+    const isFree = line.upNext === 0 && line.inTurn < this.#maxRunning(key);
     const job = isFree ? line.waiting.shift() : undefined;
     if (job === undefined) {
       if (line.inTurn === 0 && line.waiting.size === 0) this.#lines.delete(key);
@@ -77,9 +78,9 @@ export class KeyTurns<J extends Keyed> {
   /** Call when a job in turn was claimed. */
   claimed(job: J, now: number): void {
     this.#lineOf(job).upNext -= 1;
-    const { rate } = this.rules;
-    if (rate === undefined) return;
     const key = job.key as string;
+    const rate = this.#rateOf(key);
+    if (rate === undefined) return;
     this.#lastClaims.keepFor(2 * rate.perMs);
     const nextAt = nextOfKeyAt(rate, this.#pacedUntil(key, now), now);
     this.#lastClaims.set(key, { at: now, rate, nextAt }, now);
@@ -88,7 +89,12 @@ export class KeyTurns<J extends Keyed> {
   /** True if as many jobs of this job's key are held as may run. */
   isFull(job: J): boolean {
     const { inTurn, upNext } = this.#lineOf(job);
-    return inTurn - upNext >= (this.rules.ordered ? 1 : (this.rules.running ?? Infinity));
+    return inTurn - upNext >= this.#maxRunning(job.key as string);
+  }
+
+  /** True if a ready job must not be claimed, because the limit of its key was lowered. */
+  isOverLimit(job: J): boolean {
+    return this.limits !== undefined && job.key !== undefined && !this.rules.ordered && this.isFull(job);
   }
 
   /** Call when a job was claimed whatever its place and its key's rate. */
@@ -133,8 +139,16 @@ export class KeyTurns<J extends Keyed> {
     return Math.max(now, Math.ceil(this.#pacedUntil(key, now)));
   }
 
+  #maxRunning(key: string): number {
+    return this.rules.ordered ? 1 : (this.limits?.get(key)?.running ?? this.rules.running ?? Infinity);
+  }
+
+  #rateOf(key: string): Rate | undefined {
+    return this.limits?.get(key)?.rate ?? this.rules.rate;
+  }
+
   #pacedUntil(key: string, now: number): number {
-    const { rate } = this.rules;
+    const rate = this.#rateOf(key);
     const last = this.#lastClaims.get(key, now);
     if (rate === undefined || last === undefined) return 0;
     const isLooser = rate.perMs / rate.jobs < last.rate.perMs / last.rate.jobs;

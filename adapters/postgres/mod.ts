@@ -11,7 +11,7 @@
  * - `delay_counts`: the number of delayed jobs, as a sum of rows.
  * - `leases`: the places of the jobs that each claim took, and which of them were lost or cancelled.
  * - `groups`: unfinished groups, with their pending jobs.
- * - `records`: named texts, such as schedules.
+ * - `records`: named texts, such as schedules. Also the limits of single keys. See `sql/key_limits.ts`.
  * - `seen`: ids of jobs and requests, against duplicates. Also the pace of each key, watches, and groups of
  *   version 3.
  * - `history`: one row for each queue, with the entries of its history.

@@ -13,6 +13,8 @@ import type {
   JobListener,
   JobState,
   JobWatch,
+  KeyLimit,
+  LimitedKey,
   MovedBatch,
   NewJob,
   PeekedJob,
@@ -321,6 +323,18 @@ export class PostgresQueue implements BrokerQueue {
 
   async resume(): Promise<void> {
     await this.#call("resume", { forMs: 0 }, { name: "pause" });
+  }
+
+  async limitKey(key: string, limit?: KeyLimit): Promise<boolean> {
+    if (this.#connection.isBeforeVersion8 !== false) await this.open();
+    if (this.#connection.isBeforeVersion8) throw schemaTooOld("limitKey", "the limit of a key");
+    return (await this.#call<boolean>("limitKey", { key, limit }, { name: "limit_key" })).reply;
+  }
+
+  async limitedKeys(): Promise<readonly LimitedKey[]> {
+    if (this.#connection.isBeforeVersion8 !== false) await this.open();
+    if (this.#connection.isBeforeVersion8) return [];
+    return (await this.#call<LimitedKey[]>("limitedKeys", {}, { name: "limited_keys" })).reply;
   }
 
   async moveOut(limit: number, arrivedId?: string): Promise<MovedBatch | undefined> {

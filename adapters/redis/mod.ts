@@ -35,6 +35,7 @@
  * - `urgent` (sorted set): the ids of jobs that a signal lets past the rates.
  * - `lines` (hash), `waiting` and `paces` (sorted sets): the jobs that wait for another one of their key,
  *   their order, and when the next job of a key may run.
+ * - `limits` (hash): the limits of single keys. See `scripts/key_limits.ts`.
  * - `messages` (list): messages from other jobs that are not delivered yet. See `scripts/sending.ts`.
  * - `ended:ID` (string, expires): marks an acked job that had signals.
  * - `outlook` (string, expires): when the queue next has work. See `scripts/survey.ts`.

@@ -13,6 +13,8 @@ import type {
   JobListener,
   JobState,
   JobWatch,
+  KeyLimit,
+  LimitedKey,
   MovedBatch,
   NewJob,
   PeekedJob,
@@ -63,6 +65,7 @@ import {
   ENQUEUE,
   EXCHANGE,
   FORGET,
+  KEY_LIMITS,
   MOVE_IN,
   MOVE_OUT,
   OPEN,
@@ -399,6 +402,16 @@ export class RedisQueue implements BrokerQueue {
 
   async resume(): Promise<void> {
     await this.#run("resume", PAUSE, ["0"]);
+  }
+
+  async limitKey(key: string, limit?: KeyLimit): Promise<boolean> {
+    return (await this.#run("limitKey", KEY_LIMITS, [key, limit ? JSON.stringify(limit) : ""]))[1] === 1;
+  }
+
+  async limitedKeys(): Promise<readonly LimitedKey[]> {
+    const [, keys, limits] = await this.#run("limitedKeys", KEY_LIMITS, []);
+    if (!Array.isArray(keys) || !Array.isArray(limits)) throw this.#unexpectedReply("limitedKeys");
+    return keys.map((key, at) => ({ key, ...JSON.parse(limits[at]) }));
   }
 
   async moveOut(limit: number, arrivedId = ""): Promise<MovedBatch | undefined> {

@@ -1,7 +1,7 @@
 import type { ClaimReply, ClaimRequest, Delivery } from "../../src/broker.ts";
 import { type PerLevel, type Share, shareOut } from "../kit/levels.ts";
 import type { SqlRow } from "./driver.ts";
-import { callIfFirst, callNext, countTurn } from "./keys.ts";
+import { callIfFirst, callNext, countTurn, withinKeyLimits } from "./keys.ts";
 import { extendLease, findLease, forgetLeases, jobRows, startLease, takeBackRunOut } from "./leases.ts";
 import { countDeliveries, nextClaimAt, roomOf } from "./limits.ts";
 import { deliveryOf } from "./rows.ts";
@@ -93,9 +93,12 @@ function takeAll(tables: Tables, max: number, maxBytes: number, now: number): Sq
   while (isMore) {
     const from = taken.rows.length;
     take(tables, max, maxBytes, taken);
-    isMore = false;
+    const held = taken.rows.splice(from);
+    const allowed = withinKeyLimits(tables, held);
+    taken.rows.push(...allowed);
+    isMore = allowed.length < held.length;
     const keys = new Set<string>();
-    for (const { key } of taken.rows.slice(from)) {
+    for (const { key } of allowed) {
       if (typeof key !== "string") continue;
       countTurn(tables, key, now);
       // A key has several ready jobs if some came back. Its next job follows the last of them.

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import type { KeyRules, Rate } from "../../src/broker.ts";
 import { nextOfKeyAt } from "../kit/rate.ts";
 import type { SqlRow } from "./driver.ts";
 import { type Tables, TURN_NEXT, TURN_WAITING } from "./statements.ts";
@@ -39,7 +40,7 @@ export function callNext(tables: Tables, key: string, now: number): boolean {
 /** Call when a job of the key was acked. The next one is ready already, unless a limit kept it back. */
 export function callAfterAck(tables: Tables, key: string, now: number): void {
   const { running, ordered } = tables.state.rules.perKey ?? {};
-  if (running !== undefined || ordered) callNext(tables, key, now);
+  if (running !== undefined || ordered || tables.state.hasKeyLimits) callNext(tables, key, now);
 }
 
 /** Does the same for each key with waiting jobs. Call it when the rules have changed. */
@@ -70,18 +71,17 @@ function lineOf({ sql, queue }: Tables, key: string): { hasNext: boolean; first:
 
 /** Call when a job of a key was claimed, so that it counts for the key's rate. */
 export function countTurn(tables: Tables, key: string, now: number): void {
-  const { sql, queue, state } = tables;
-  const { rate } = state.rules.perKey ?? {};
+  const { sql, queue } = tables;
+  const { rate } = rulesOfKey(tables, key);
   if (rate === undefined) return;
-  const nextAt = nextOfKeyAt(rate, readyAt(tables, key, now), now);
+  const nextAt = nextOfKeyAt(rate, readyAt(tables, key, rate, now), now);
   const answer = `${nextAt} ${now} ${rate.perMs / rate.jobs}`;
   // The time still counts for a little while when it has passed.
   sql.see.run(queue, "key", key, Math.ceil(nextAt + rate.perMs), answer);
 }
 
 /** Returns when the present rate allows the next job of a key. */
-function readyAt({ sql, queue, state }: Tables, key: string, now: number): number {
-  const { rate } = state.rules.perKey ?? {};
+function readyAt({ sql, queue }: Tables, key: string, rate: Rate | undefined, now: number): number {
   if (rate === undefined) return 0;
   const answer = String(sql.seen.get(queue, "key", key)?.answer ?? 0);
   // Version 4 stored only the first number.
@@ -91,12 +91,56 @@ function readyAt({ sql, queue, state }: Tables, key: string, now: number): numbe
 }
 
 /** Brings forward the jobs that an earlier rate has delayed. Call it when the rules have changed. */
-export function applyNewRate(tables: Tables, now: number): void {
-  const { sql, queue } = tables;
-  for (const row of sql.paced.all(queue)) {
-    const at = Math.max(now, Math.ceil(readyAt(tables, String(row.key), now)));
-    if (at < Number(row.due_at)) sql.setDue.run(at, Number(row.seq));
+export function applyNewRate(tables: Tables, paced: readonly SqlRow[], now: number): void {
+  for (const row of paced) {
+    const key = String(row.key);
+    const at = Math.max(now, Math.ceil(readyAt(tables, key, rulesOfKey(tables, key).rate, now)));
+    if (at < Number(row.due_at)) tables.sql.setDue.run(at, Number(row.seq));
   }
+}
+
+/**
+ * Returns the jobs that a claim has just held, without those beyond the limit of their key. These were ready
+ * before it was lowered, and return to their key's line.
+ */
+export function withinKeyLimits(tables: Tables, held: SqlRow[]): SqlRow[] {
+  const { sql, queue, state } = tables;
+  if (!state.hasKeyLimits || state.rules.perKey?.ordered) return held;
+  const inOrder = held.toSorted((a, b) => Number(a.level) - Number(b.level) || Number(a.seq) - Number(b.seq));
+  const beyond = new Set<SqlRow>();
+  for (const [key, rows] of Map.groupBy(inOrder, (row) => row.key)) {
+    const running = typeof key === "string" ? rulesOfKey(tables, key).running : undefined;
+    if (running === undefined) continue;
+    const excess = Number(sql.runningOfKey.get(queue, String(key))?.n) - running;
+    if (excess > 0) for (const row of rows.slice(-excess)) beyond.add(row);
+  }
+  for (const { seq } of beyond) {
+    sql.release.run(Number(seq));
+    sql.endTurn.run(Number(seq));
+    sql.becomeReady.get(Number(seq));
+    letOlderWorkersCall(tables);
+  }
+  return held.filter((row) => !beyond.has(row));
+}
+
+/** Returns the queue's rules for keys, with the key's own limit in their place. */
+function rulesOfKey({ sql, queue, state }: Tables, key: string): KeyRules {
+  const { perKey = {} } = state.rules;
+  const own = state.hasKeyLimits ? sql.records.get.get(-queue, key) : undefined;
+  return own === undefined ? perKey : { ...perKey, ...JSON.parse(String(own.value)) };
+}
+
+/**
+ * Call when a job has to wait for the running ones of its key. A worker of 0.5.0 calls the next job after an
+ * ack only if the stored rules have `perKey.running`. So this stores a stand-in that has it. If such a worker
+ * replaces the stand-in when it starts, it calls the next jobs of all keys.
+ */
+function letOlderWorkersCall({ sql, queue, state }: Tables): void {
+  const { rules: declared, hasStandIn } = state;
+  if (hasStandIn || declared.perKey?.running !== undefined || declared.perKey?.ordered) return;
+  const perKey = { ...declared.perKey, running: Number.MAX_SAFE_INTEGER };
+  sql.setRules.run(JSON.stringify({ ...declared, perKey, declared }), queue);
+  state.hasStandIn = true;
 }
 
 /**
@@ -104,11 +148,14 @@ export function applyNewRate(tables: Tables, now: number): void {
  * run.
  */
 function placeOfNext(tables: Tables, key: string, now: number): Place | undefined {
-  const { sql, queue, state } = tables;
-  const { running, rate, ordered } = state.rules.perKey ?? {};
+  const { sql, queue } = tables;
+  const { running, rate, ordered } = rulesOfKey(tables, key);
   const most = ordered ? 1 : running;
-  if (most !== undefined && Number(sql.runningOfKey.get(queue, key)?.n) >= most) return undefined;
+  if (most !== undefined && Number(sql.runningOfKey.get(queue, key)?.n) >= most) {
+    letOlderWorkersCall(tables);
+    return undefined;
+  }
   if (rate === undefined) return READY;
-  const at = Math.ceil(readyAt(tables, key, now));
+  const at = Math.ceil(readyAt(tables, key, rate, now));
   return at <= now ? READY : { state: "delayed", dueAt: at, turn: TURN_NEXT };
 }

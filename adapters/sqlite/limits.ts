@@ -20,7 +20,7 @@ export function setRules(tables: Tables, rules: QueueRules, now: number): void {
     sql.setRecent.run(JSON.stringify(underNewRate(rules.rate, state.recent, now)), queue);
   }
   tables.reread();
-  applyNewRate(tables, now);
+  applyNewRate(tables, sql.paced.all(queue), now);
   callAll(tables, now);
   tables.hasNews = true;
 }

@@ -57,7 +57,7 @@
  * of acked jobs that had signals.
  *
  * `eddy_records` has the records, such as schedules. The column `records` of `eddy_queues` sums them up for
- * claims.
+ * claims. The table also has the limits of single keys. See `key_limits.ts`.
  *
  * `eddy_buffer` is empty, except in a Durable Object. See `buffer/mod.ts`.
  *

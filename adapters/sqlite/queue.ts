@@ -11,6 +11,8 @@ import type {
   GroupQuery,
   JobListener,
   JobState,
+  KeyLimit,
+  LimitedKey,
   MovedBatch,
   NewJob,
   PeekedJob,
@@ -43,6 +45,7 @@ import { ALL_STATES, type FoundRow, findJob } from "./find.ts";
 import { changeGroup, groupHolding, listGroups } from "./groups.ts";
 import { addToHistory, historyOf } from "./history.ts";
 import { overdueIn, peekedJobOf, peekJobs, sizesOf } from "./inspect.ts";
+import { limitedKeys, limitKey } from "./key_limits.ts";
 import { abandonLease, extendLease } from "./leases.ts";
 import { pauseQueue, setRules } from "./limits.ts";
 import { deliverMessages, dropMessages } from "./messages.ts";
@@ -218,7 +221,10 @@ export class SqliteQueue implements BrokerQueue {
     // Do this before the line is drawn. If the database cannot grow, it makes the space for that.
     const first = await slices.next(Infinity, (tables, now, rows) => {
       // Under a key's rate, deleting a delayed job delays the next one. Only the line protects that one.
-      const early = new Set(states.filter((one) => one !== "delayed" || !tables.state.rules.perKey?.rate));
+      const { rules, hasKeyLimits } = tables.state;
+      const early = new Set(
+        states.filter((one) => one !== "delayed" || !(rules.perKey?.rate || hasKeyLimits)),
+      );
       const cleared = clearSlice(tables, early, belowLast(tables), now, rows);
       const line = drawLine(tables);
       return { cleared: cleared + clearRelatives(tables, states, line, now), line, startedAt: now };
@@ -356,6 +362,14 @@ export class SqliteQueue implements BrokerQueue {
   async resume(): Promise<void> {
     await this.#write("resume", ({ sql, queue }) => sql.setPaused.run(0, queue));
     this.#announce();
+  }
+
+  async limitKey(key: string, limit?: KeyLimit): Promise<boolean> {
+    return this.#write("limitKey", (tables, now) => limitKey(tables, key, limit, now));
+  }
+
+  async limitedKeys(): Promise<readonly LimitedKey[]> {
+    return this.#read("limitedKeys", limitedKeys);
   }
 
   async moveOut(limit: number, arrivedId?: string): Promise<MovedBatch | undefined> {

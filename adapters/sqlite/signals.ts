@@ -56,7 +56,7 @@ function addSignal(tables: Tables, found: FoundRow, signal: Signal, now: number)
     sql.markSignalled.run(queue, String(row.seq));
     tables.messageNews.held.add(queue);
   }
-  if (isUrgent([signal]) && hasRate(tables.state.rules)) {
+  if (isUrgent([signal]) && (hasRate(tables.state.rules) || tables.state.hasKeyLimits)) {
     sql.setUrgent.run(1, Number(row.seq));
     tables.hasNews = true;
   }

@@ -14,6 +14,10 @@ export interface QueueRow {
   /** The version of the main record and the first due time of all records, as a JSON array. */
   readonly records: string | undefined;
   readonly rules: QueueRules;
+  /** True if the stored rules are a stand-in. See `letOlderWorkersCall` in keys.ts. */
+  hasStandIn: boolean;
+  /** True if the queue has ever had a limit of a single key. */
+  readonly hasKeyLimits: boolean;
   /** The deliveries that count for the queue's rate. */
   recent: RecentDeliveries;
   /** How often each level was passed over since it last gave a job. */
@@ -22,12 +26,16 @@ export interface QueueRow {
 
 /** Returns a queue's row. Columns that were not read count as empty. */
 export function queueStateOf(row: SqlRow = {}): QueueRow {
-  const { paused, memo, rules, recent } = row;
+  const { paused, memo, recent } = row;
+  const rules: QueueRules & { declared?: QueueRules } =
+    typeof row.rules === "string" ? JSON.parse(row.rules) : {};
   return {
     pausedUntil: paused === UNTIL_RESUME ? Infinity : Number(paused ?? 0),
     memo: typeof memo === "string" ? memo : undefined,
     records: typeof row.records === "string" ? row.records : undefined,
-    rules: typeof rules === "string" ? JSON.parse(rules) : {},
+    rules: rules.declared ?? rules,
+    hasStandIn: rules.declared !== undefined,
+    hasKeyLimits: row.has_key_limits === 1,
     recent: typeof recent === "string" ? JSON.parse(recent) : [],
     passed: [0, Number(row.normal_passed), Number(row.low_passed)],
   };

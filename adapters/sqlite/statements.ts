@@ -64,6 +64,14 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
   const URGENT = "eddy_jobs AS j INDEXED BY eddy_urgent WHERE queue = ? AND urgent = 1";
   const RUNNING_OF_KEY = `(SELECT count(*) FROM eddy_jobs INDEXED BY eddy_turns
     WHERE queue = j.queue AND turn = ${TURN_HELD} AND key = j.key)`;
+  // See `key_limits.ts`.
+  const HAS_KEY_LIMITS =
+    "EXISTS (SELECT 1 FROM eddy_records WHERE queue = -n AND name = '') AS has_key_limits";
+  // How many jobs of a key may run. Takes 1 under `ordered` or else null, and then the queue's rule.
+  const MAX_OF_KEY = `coalesce(?, (SELECT json_extract(value, '$.running') FROM eddy_records
+    WHERE queue = -j.queue AND name = j.key), ?)`;
+  const PACED = `SELECT seq, key, due_at FROM eddy_jobs INDEXED BY eddy_turns
+    WHERE queue = ? AND turn = ${TURN_NEXT} AND state = 'delayed' AND due_at IS NOT retry_at`;
   const select = (columns: string, index: string, where: string, order: string) =>
     onIndex(index)(
       `SELECT ${columns} FROM eddy_jobs INDEXED BY ${index} WHERE queue = ? AND ${where} ORDER BY ${order} LIMIT ?`,
@@ -89,11 +97,12 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     queueName: plain("SELECT name FROM eddy_queues WHERE n = ?"),
     queueNames: plain("SELECT name, n FROM eddy_queues ORDER BY name"),
     queueState: onQueues(
-      "SELECT paused, normal_passed, low_passed, memo, rules, recent, records FROM eddy_queues WHERE n = ?",
+      `SELECT paused, normal_passed, low_passed, memo, rules, recent, records, ${HAS_KEY_LIMITS}
+        FROM eddy_queues WHERE n = ?`,
     ),
     // A watcher reads this often. Each entry of the two lists ends with a space and a job's id.
     watched: using(Use.JOBS | Use.LEASES | Use.QUEUES)(
-      `SELECT paused, rules, recent, records, (
+      `SELECT paused, rules, recent, records, ${HAS_KEY_LIMITS}, (
           SELECT json_group_array(eddy_leases.id || ' ' || json_each.value)
           FROM eddy_leases INDEXED BY eddy_cancelled CROSS JOIN json_each(eddy_leases.cancelled)
           WHERE queue = eddy_queues.n AND ended = 0 AND cancelled IS NOT NULL
@@ -216,27 +225,28 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     call: updateJob(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = ?, due_at = ?, turn = ${TURN_NEXT} WHERE seq = ?`,
     ),
-    paced: plain(
-      `SELECT seq, key, due_at FROM eddy_jobs INDEXED BY eddy_turns
-        WHERE queue = ? AND turn = ${TURN_NEXT} AND state = 'delayed' AND due_at IS NOT retry_at`,
-    ),
+    paced: plain(PACED),
+    pacedOfKey: plain(`${PACED} AND key = ?`),
+    keyLimits: plain("SELECT name, value FROM eddy_records WHERE queue = ? AND name > ''"),
+    countKeyLimits: plain("SELECT count(*) AS n FROM eddy_records WHERE queue = ? AND name > ''"),
     setDue: updateJob("UPDATE eddy_jobs SET due_at = ? WHERE seq = ?"),
     endTurn: updateJob("UPDATE eddy_jobs SET turn = NULL WHERE seq = ?"),
 
     setUrgent: updateJob("UPDATE eddy_jobs SET urgent = ? WHERE seq = ?"),
     anyUrgent: plain(`SELECT 1 FROM ${URGENT} AND state > 'dead' LIMIT 1`),
-    // Takes how many jobs of a key may run.
     urgentInTurn: plain(
-      `SELECT seq FROM ${URGENT} AND state IN ('ready', 'delayed') AND ${RUNNING_OF_KEY} < ?
+      `SELECT seq FROM ${URGENT} AND state IN ('ready', 'delayed') AND ${RUNNING_OF_KEY} < ${MAX_OF_KEY}
         AND (state = 'ready' OR turn = ${TURN_NEXT} AND due_at IS NOT retry_at) LIMIT 1`,
     ),
     urgentInLine: plain(
-      `SELECT seq FROM ${URGENT} AND state = 'held' AND turn = ${TURN_WAITING} AND ${RUNNING_OF_KEY} < ? LIMIT 1`,
+      `SELECT seq FROM ${URGENT} AND state = 'held' AND turn = ${TURN_WAITING}
+        AND ${RUNNING_OF_KEY} < ${MAX_OF_KEY} LIMIT 1`,
     ),
     urgentDue: plain(`SELECT min(due_at) AS due_at FROM ${URGENT} AND state = 'delayed'`),
     overtaken: plain(
       `SELECT seq FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${TURN_NEXT} AND state = 'ready'
-        AND key IN (SELECT key FROM ${URGENT} AND state = 'held' AND turn = ${TURN_HELD} AND ${RUNNING_OF_KEY} >= ?)`,
+        AND key IN (SELECT key FROM ${URGENT} AND state = 'held' AND turn = ${TURN_HELD}
+          AND ${RUNNING_OF_KEY} >= ${MAX_OF_KEY})`,
     ),
     holdUrgent: updateJob(
       `UPDATE eddy_jobs SET state = 'held', attempts = attempts + 1, due_at = NULL,

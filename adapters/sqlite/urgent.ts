@@ -13,7 +13,7 @@ export function takeUrgent(tables: Tables, now: number): SqlRow | undefined {
   if (!mayHaveUrgent(tables)) return undefined;
   const { sql, queue } = tables;
   // An urgent job runs in the place of these, so they return to their key's line.
-  for (const { seq } of sql.overtaken.all(queue, queue, maxOfKey(tables))) {
+  for (const { seq } of sql.overtaken.all(queue, queue, ...maxOfKey(tables))) {
     sql.endTurn.run(Number(seq));
     sql.becomeReady.get(Number(seq));
   }
@@ -34,8 +34,8 @@ export function nextUrgentAt(tables: Tables, now: number): number {
   );
 }
 
-function mayHaveUrgent({ sql, queue, state: { rules } }: Tables): boolean {
-  if (!hasRate(rules) || sql.anyUrgent.get(queue) === undefined) return false;
+function mayHaveUrgent({ sql, queue, state: { rules, hasKeyLimits } }: Tables): boolean {
+  if (!(hasRate(rules) || hasKeyLimits) || sql.anyUrgent.get(queue) === undefined) return false;
   const { jobs, stopping } = sql.held.get(queue) ?? {};
   return Number(jobs) + Number(stopping) < (rules.running ?? Infinity);
 }
@@ -44,11 +44,12 @@ function firstUrgent(tables: Tables): SqlRow | undefined {
   const { sql, queue, state } = tables;
   const max = maxOfKey(tables);
   return (
-    sql.urgentInTurn.get(queue, max) ??
-    (state.rules.perKey?.ordered ? undefined : sql.urgentInLine.get(queue, max))
+    sql.urgentInTurn.get(queue, ...max) ??
+    (state.rules.perKey?.ordered ? undefined : sql.urgentInLine.get(queue, ...max))
   );
 }
 
-function maxOfKey({ state: { rules } }: Tables): number {
-  return rules.perKey?.ordered ? 1 : (rules.perKey?.running ?? Number.MAX_SAFE_INTEGER);
+/** Returns the parameters for `MAX_OF_KEY` in statements.ts. */
+function maxOfKey({ state: { rules } }: Tables): [ordered: 1 | null, running: number] {
+  return [rules.perKey?.ordered ? 1 : null, rules.perKey?.running ?? Number.MAX_SAFE_INTEGER];
 }

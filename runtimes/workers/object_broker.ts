@@ -176,6 +176,9 @@ function objectQueue(
         : joinResults(settle, await remote.settle(splitAppends(settle).map(slim))),
     exchange,
     watchJob: remoteWatchJob((args) => call("watchJob", args), connect),
+    // An object of an earlier release refuses the verb, and has no such limits.
+    limitedKeys: () =>
+      remote.limitedKeys().catch((error) => (error instanceof RangeError ? [] : Promise.reject(error))),
     publish: async (id, text) => {
       try {
         return canPublish && (await remote.publish(id, text));

@@ -35,6 +35,37 @@ export interface KeyRules {
   readonly ordered?: boolean | undefined;
 }
 
+/** The limit of one key. Each field replaces that of `perKey`, but `ordered` still allows only one job. */
+export interface KeyLimit extends Pick<KeyRules, "running" | "rate"> {}
+
+export interface LimitedKey extends KeyLimit {
+  readonly key: string;
+}
+
+/** The most keys of a queue that have a limit of their own. One reply lists them all. */
+export const MAX_LIMITED_KEYS = 1_000;
+
+/** Optional methods for the limits of single keys. A queue has both or neither. They need `keys`. */
+export interface KeyLimitMethods {
+  /**
+   * Replaces the limit of a key, or removes it. It stays whatever rules `open` brings, and whether or not the
+   * key has jobs. Returns false and changes nothing if {@linkcode MAX_LIMITED_KEYS} other keys have one.
+   *
+   * A higher limit makes the key's next job ready at once. A looser rate does so after one of its intervals at
+   * the latest.
+   *
+   * Once a queue has had such a limit, no claim takes a job while `running` jobs of its key are held. A ready
+   * job that a claim passes over for this reason joins the end of its key's line. That never happens under
+   * `ordered`.
+   *
+   * @param limit has at least one field.
+   */
+  limitKey?(key: string, limit?: KeyLimit): Promise<boolean>;
+
+  /** Returns the keys that have a limit, in any order. */
+  limitedKeys?(): Promise<readonly LimitedKey[]>;
+}
+
 /** True if the queue or its keys have a rate. */
 export function hasRate(rules: QueueRules | undefined): boolean {
   return (rules?.rate ?? rules?.perKey?.rate) !== undefined;

@@ -2,6 +2,7 @@ import { MOST_PASSED_OVER } from "../../kit/levels.ts";
 import { NEVER } from "./constants.ts";
 import { FIRST_READY, OPEN_LEASES, readyAt } from "./floors.ts";
 import { HAS_NEW_KEYS } from "./inbox.ts";
+import { HAS_KEY_LIMITS } from "./key_limits.ts";
 import { REDELIVER_MS } from "./messages.ts";
 import { SAVED_TEXT } from "./saved.ts";
 import { HAS_RATE } from "./urgent.ts";
@@ -151,11 +152,14 @@ declare
   _keys text[];
   _key text;
   _is_more boolean := true;
+  _chosen int;
 begin
   if _queue.rules is not null then _most := least(_most, (eddy.room(_queue, _now)).room); end if;
   while _is_more and cardinality(_places) < _most loop
     _some := eddy.choose(_queue, _most - cardinality(_places), _bytes, _places = '{}');
     exit when _some.places = '{}';
+    _chosen := cardinality(_some.places);
+    if ${HAS_KEY_LIMITS} then _some.places := eddy.within_key_limits(_queue, _some.places); end if;
     _places := _places || _some.places;
     _bytes := _bytes - _some.bytes;
     with held as (
@@ -163,10 +167,11 @@ begin
       where place = any (_some.places) returning place, level, key
     )
     select array_agg(key order by level, place) filter (where key is not null) into _keys from held;
-    perform eddy.count_turn(_queue, key, _now) from unnest(_keys) key where _queue.rules->'perKey' ? 'rate';
+    perform eddy.count_turn(_queue, key, _now) from unnest(_keys) key
+    where _queue.rules->'perKey' ? 'rate' or ${HAS_KEY_LIMITS};
     exit when (_queue.rules->'perKey'->>'ordered')::boolean;
     -- The next jobs of their keys are ready now, behind all others.
-    _is_more := false;
+    _is_more := cardinality(_some.places) < _chosen;
     for _key in select key from unnest(_keys) with ordinality k (key, n) group by key order by max(n) loop
       _is_more := eddy.call_next(_queue, _key, _now) or _is_more;
     end loop;

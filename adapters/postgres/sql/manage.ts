@@ -2,6 +2,7 @@ import { PERIOD_FACTOR } from "../../kit/rate.ts";
 import { FOUND_JOBS, SHOWN_JOBS } from "./claim.ts";
 import { NEVER, OLDEST_COMPATIBLE, PLANS, SCHEMA_VERSION } from "./constants.ts";
 import { SAME_ID } from "./ids.ts";
+import { APPLY_NEW_RATE, DECLARED_RULES, HAS_KEY_LIMITS } from "./key_limits.ts";
 import { HAS_MESSAGES } from "./messages.ts";
 
 /** Delivers messages, except in a caller's transaction, which would keep the locks. */
@@ -22,8 +23,9 @@ declare
 begin
   if (_args->>'create')::boolean then _queue := eddy.queue_to_fill(_name);
   else select * into _queue from eddy.queues where name = _name; end if;
-  if _queue.n is not null and coalesce(_queue.rules, '{}') <> _rules then
-    perform from eddy.queues where n = _queue.n for no key update;
+  if _queue.n is not null and ${DECLARED_RULES} <> _rules then
+    select * into _queue from eddy.queues where n = _queue.n for no key update;
+    if ${HAS_KEY_LIMITS} then _rules := _rules || '{"hasKeyLimits": true}'; end if;
     perform eddy.catch_up(_queue, _now);
     update eddy.queues set rules = nullif(_rules, '{}'), floor = 0, is_serial = _rules <> '{}'
       or exists (select from eddy.jobs where queue = n and key is not null)
@@ -31,8 +33,7 @@ begin
     -- What a longer period counted no longer does.
     update eddy.recent set until = least(until, _now + ceil((_rules->'rate'->>'perMs')::float * ${PERIOD_FACTOR}))
     where queue = _queue.n;
-    update eddy.jobs set due_at = least(due_at, greatest(_now, ceil(eddy.paced_until(_queue, key))))
-    where queue = _queue.n and state = 'delayed' and turn = 0 and is_paced;
+    ${APPLY_NEW_RATE};
     -- The new rules may give keys another turn. Later requests call them, some at a time.
     insert into eddy.new_in_line (queue, key, level, place)
     select queue, key, min(level), min(place) from eddy.jobs where queue = _queue.n and turn = 1
@@ -146,7 +147,7 @@ begin
     'pauseEndsInMs', case when _queue.paused_until > _now and _queue.paused_until < ${NEVER}
       then _queue.paused_until - _now end,
     'waiting', nullif(_waiting, 0),
-    'rules', _queue.rules
+    'rules', nullif(${DECLARED_RULES}, '{}')
   ));
   ${UNLOCK}
 end $$;

@@ -8,6 +8,7 @@ import { HISTORY, HISTORY_TABLE } from "./history.ts";
 import { IDS } from "./ids.ts";
 import { INBOX } from "./inbox.ts";
 import { KEPT } from "./kept.ts";
+import { KEY_LIMITS } from "./key_limits.ts";
 import { MANAGE } from "./manage.ts";
 import { MESSAGE_TABLE, MESSAGES } from "./messages.ts";
 import { MOVING } from "./moving.ts";
@@ -122,6 +123,7 @@ begin
     ${INBOX}
     ${FLOORS}
     ${TURNS}
+    ${KEY_LIMITS}
     ${GROUPS}
     ${SIGNALS}
     ${MESSAGES}

@@ -1,5 +1,6 @@
 import { MAX_SWEPT, NEVER, PLANS } from "./constants.ts";
 import { OPEN_LEASES } from "./floors.ts";
+import { DECLARED_RULES } from "./key_limits.ts";
 import { HAS_MESSAGES } from "./messages.ts";
 
 /** Finding the queues with work. See `src/port/survey.ts`. It waits for no lock. */
@@ -13,7 +14,7 @@ declare
 begin
   select * into _queue from eddy.queues where name = _name;
   _records := eddy.record_summary(_queue, _now);
-  if _queue.n is null or coalesce(_queue.rules, '{}') <> _asked->'rules'
+  if _queue.n is null or ${DECLARED_RULES} <> _asked->'rules'
     or _asked->'needsDueRecord' = 'true' and _records->'dueInMs' is null
     or _asked->>'digest' <> '' and starts_with(_records->>'version', (_asked->>'digest') || ':') is not true
   then return '{"kind": "unknown"}'; end if;

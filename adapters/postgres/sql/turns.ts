@@ -1,5 +1,6 @@
 import { KEY_SLACK, PERIOD_FACTOR } from "../../kit/rate.ts";
 import { KEY_FLOORS, OPEN_LEASES, placesOfKey } from "./floors.ts";
+import { RULES_OF_KEY } from "./key_limits.ts";
 
 /** The time between two jobs of a key under `_rate`, in milliseconds. */
 const INTERVAL = `(_rate->>'perMs')::float * ${PERIOD_FACTOR} / (_rate->>'jobs')::float`;
@@ -14,7 +15,7 @@ export const TURNS = `
 create or replace function eddy.call_next(_queue eddy.queues, _key text, _now bigint, _is_new boolean default false)
 returns boolean language plpgsql as $$
 declare
-  _rules jsonb := _queue.rules->'perKey';
+  _rules jsonb := ${RULES_OF_KEY};
   _most bigint := case when (_rules->>'ordered')::boolean then 1 else (_rules->>'running')::bigint end;
   _floors record;
   _next bigint;
@@ -47,21 +48,22 @@ end $$;
 create or replace function eddy.paced_until(_queue eddy.queues, _key text) returns double precision
 language plpgsql as $$
 declare
-  _rate jsonb := _queue.rules->'perKey'->'rate';
+  _rate jsonb := ${RULES_OF_KEY}->'rate';
   _interval double precision := ${INTERVAL};
 begin
   return (select case when _interval < interval_ms then least(n, claimed_at + _interval) else n end
     from eddy.seen where queue = _queue.n and kind = 'pace' and id = _key and _rate is not null);
 end $$;
 
--- Call when a job of a key was claimed, if keys have a rate.
+-- Call when a job of a key was claimed, if keys may have a rate.
 create or replace function eddy.count_turn(_queue eddy.queues, _key text, _now bigint) returns void
 language plpgsql as $$
 declare
-  _rate jsonb := _queue.rules->'perKey'->'rate';
+  _rate jsonb := ${RULES_OF_KEY}->'rate';
   _ms double precision := (_rate->>'perMs')::double precision;
   _next double precision;
 begin
+  if _rate is null then return; end if;
   _next := greatest(eddy.paced_until(_queue, _key), _now - _ms * ${KEY_SLACK}) + ${INTERVAL};
   insert into eddy.seen (queue, kind, id, until, n, claimed_at, interval_ms)
   values (_queue.n, 'pace', _key, ceil(_next + 2 * _ms), _next, _now, ${INTERVAL})

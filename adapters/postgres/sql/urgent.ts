@@ -7,8 +7,10 @@
  * @module
  */
 import { URGENT } from "../../../src/broker.ts";
+import { RULES_OF_KEY } from "./key_limits.ts";
 
-export const HAS_RATE = "(_queue.rules ? 'rate' or _queue.rules->'perKey' ? 'rate')";
+/** True if the queue or one of its keys may have a rate. */
+export const HAS_RATE = "(_queue.rules ?| '{rate,hasKeyLimits}' or _queue.rules->'perKey' ? 'rate')";
 /** A JSON path that matches a list of signals with an urgent one. */
 export const ANY_URGENT = `'$[*][1] ? (@ starts with "${URGENT}")'`;
 
@@ -17,7 +19,7 @@ const MARKS = "eddy.seen s where s.queue = _queue.n and s.kind = 'urgent'";
 export const URGENT_JOBS = `
 -- True if as many jobs of the key are held as may run.
 create or replace function eddy.is_key_full(_queue eddy.queues, _key text) returns boolean language plpgsql as $$
-declare _rules jsonb := _queue.rules->'perKey';
+declare _rules jsonb := ${RULES_OF_KEY};
 begin
   return (select count(*) from eddy.jobs where queue = _queue.n and turn = 2 and key = _key)
     >= (case when _rules->'ordered' = 'true' then 1 else (_rules->>'running')::bigint end) is true;

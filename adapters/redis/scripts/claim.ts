@@ -104,7 +104,7 @@ end
 
 -- Returns the claimed records, and in how many milliseconds more jobs may be ready, or -1.
 local function claim(request)
-  if state.rules and state.keys then open_up() end
+  if (state.rules or state.limited) and state.keys then open_up() end
   local found = inspected or inspect_queue(request.id)
   if state.related and not found.is_plain then
     state.has_messages = true

@@ -115,7 +115,8 @@ end
 local function read_state(prefix)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
-    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related', 'kept', 'watched', 'urged')
+    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related', 'kept', 'watched', 'urged',
+    'limited')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
   if format and not string.find(format, '^[1-${SPREAD_FORMAT}]$') then
@@ -166,6 +167,8 @@ local function read_state(prefix)
     watched = fields[24] and tonumber((string.match(fields[24], '^%d+'))) > now() and fields[24],
     -- See urgent.ts.
     urged = fields[25],
+    -- See key_limits.ts.
+    limited = fields[26],
     -- The rest is not stored. How many more jobs have left leases than entered them:
     freed = 0,
     -- How many jobs have left the lines of their keys:

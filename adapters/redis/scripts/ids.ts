@@ -92,7 +92,7 @@ end
 
 -- Notes that a job waits as this record, if it is urgent or has NewJob.unique.
 local function track(q, record)
-  if q.rules and contains(q.rules, '"rate"') and is_urgent(record) then
+  if (q.limited or q.rules and contains(q.rules, '"rate"')) and is_urgent(record) then
     if not q.urged then set_field(q, 'urged', '1') end
     must({'ZADD', q.prefix .. 'urgent', 0, id_of(record)})
     q.news = true

@@ -10,7 +10,9 @@ import { lua } from "./lua.ts";
 
 export const TURNS = lua`
 -- True if it is the turn of the first job in a line.
-local function has_next(q, line) return line.up == 0 and line.turn < q.most and length_of(line) > 0 end
+local function has_next(q, line)
+  return line.up == 0 and line.turn < (line.most or q.most) and length_of(line) > 0
+end
 
 local function any_has_next(q)
   for _, key in ipairs(q.touched) do
@@ -41,7 +43,7 @@ local function pick_rounds(q, most, is_claim)
       line.first = line.first + 1
       line.turn = line.turn + 1
       if not is_claim then line.up = 1
-      elseif q.key_rate then next_of_key(q.key_rate, line) end
+      else next_of_key(q, line) end
       -- The start of a line with gaps is unknown until its fields are read.
       if line.gaps > 0 then more = false end
     end
@@ -97,7 +99,7 @@ local function admit(q, record)
   if not key then return record end
   if in_turn then return signed(record, '=') end
   local line = line_of(q, key)
-  if line.up == 0 and line.turn < q.most and length_of(line) == 0 and line.starts <= now() then
+  if line.up == 0 and line.turn < (line.most or q.most) and length_of(line) == 0 and line.starts <= now() then
     line.turn = line.turn + 1
     line.up = 1
     return record

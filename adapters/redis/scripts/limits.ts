@@ -23,7 +23,9 @@ local function rules_of(q)
 end
 
 -- Sets when the next job of a key may be ready. Call it for each delivery.
-local function next_of_key(rate, line)
+local function next_of_key(q, line)
+  local rate = line.rate or q.key_rate
+  if not rate then return end
   local interval = rate.perMs * ${PERIOD_FACTOR} / rate.jobs
   line.starts = math.max(line.starts, now() - rate.perMs * ${KEY_SLACK}) + interval
 end

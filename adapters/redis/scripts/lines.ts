@@ -25,7 +25,8 @@ local function text_of(line)
     string.format('%d %d %d %d %d', line.turn, line.up, line.first, line.last, line.gaps)
 end
 
--- Reads the lines of these keys into q.lines, unless they are there.
+-- Reads the lines of these keys into q.lines, unless they are there. A line has most and rate if its key has
+-- such a limit of its own.
 local function load(q, keys)
   rules_of(q)
   if not q.lines then
@@ -44,13 +45,24 @@ local function load(q, keys)
     end
   end
   local texts = read_many('HMGET', q.prefix .. 'lines', missing)
-  local paces = q.key_rate and read_many('ZMSCORE', q.prefix .. 'paces', missing) or {}
+  local limits = q.limited and read_many('HMGET', q.prefix .. 'limits', missing) or {}
+  local has_rate = q.key_rate
+  for i, text in ipairs(limits) do
+    if text then
+      limits[i] = cjson.decode(text)
+      has_rate = has_rate or limits[i].rate
+    end
+  end
+  local paces = has_rate and read_many('ZMSCORE', q.prefix .. 'paces', missing) or {}
   for i, key in ipairs(missing) do
     local turn, up, first, last, gaps = string.match(texts[i] or '0 0 0 0 0', '(%S+) (%S+) (%S+) (%S+) (%S+)')
-    local starts = tonumber(paces[i]) or 0
+    local own = limits[i]
+    local rate = own and own.rate
+    local starts = (rate or q.key_rate) and tonumber(paces[i]) or 0
     q.lines[key] = {
       turn = tonumber(turn), up = tonumber(up), first = tonumber(first), last = tonumber(last),
       gaps = tonumber(gaps), starts = starts, stored = texts[i], stored_starts = starts,
+      most = own and not q.ordered and own.running, rate = rate,
     }
   end
 end
@@ -134,13 +146,14 @@ local function leave_line(q, field, record)
 end
 
 local function save_paces(q)
-  local key, items, forgotten = q.prefix .. 'paces', {}, now() - q.key_rate.perMs * ${KEY_SLACK}
+  local key, items = q.prefix .. 'paces', {}
   for _, name in ipairs(q.touched) do
     local line = q.lines[name]
     if line.starts ~= line.stored_starts then add_pair(items, string.format('%.3f', line.starts), name) end
     line.stored_starts = line.starts
   end
   if #items == 0 then return end
+  local forgotten = now() - math.max(q.key_rate and q.key_rate.perMs or 0, tonumber(q.limited or 0)) * ${KEY_SLACK}
   insist({'ZREMRANGEBYSCORE', key, '-inf', string.format('%.3f', forgotten)})
   in_parts(insist, 'ZADD', key, items)
 end
@@ -184,7 +197,7 @@ local function save_lines(q)
   -- Counters alone never fail a change, so jobs can be acked and deleted in a full database.
   on_commit(function()
     in_parts(function(command) if insist(command) then distrust(q) end end, 'HSET', lines, set)
-    if q.key_rate then save_paces(q) end
+    if q.key_rate or q.limited then save_paces(q) end
   end)
   q.joined = {}
   q.gone = {}

@@ -11,6 +11,7 @@ export { ENQUEUE, STAGE } from "./enqueue.ts";
 export { EXCHANGE } from "./exchange.ts";
 export { CHANGE_GROUP, LIST_GROUPS } from "./groups.ts";
 export { PEEK } from "./inspect.ts";
+export { KEY_LIMITS } from "./key_limits.ts";
 export { ABANDON, CLEAR, FORGET, PAUSE, REDRIVE } from "./manage.ts";
 export { DELIVER } from "./messages.ts";
 export { MOVE_IN, MOVE_OUT } from "./moving.ts";

@@ -69,11 +69,18 @@ local function bury_oversized(record, most_bytes)
     whole(most_bytes) .. '); raise maxRequestBytes to have it"', attempts)
 end
 
--- True if an urgent job runs in the place of this one.
-local function is_overtaken(record)
-  local key = state.urged and rules_of(state) and state.most < math.huge and select(2, marks(record))
-  local line = key and line_of(state, key)
-  return line and line.turn - line.up >= state.most
+-- True if the key of a ready job has no room: its limit was lowered, or an urgent job runs in this one's place.
+-- Otherwise it notes the job in batch.unstarted, which counts those that their lines do not show as held yet.
+local function is_overtaken(batch, record)
+  if not (state.limited or state.urged) then return false end
+  rules_of(state)
+  local is_limited = state.limited and not state.ordered
+  local key = (is_limited or state.urged and state.most < math.huge) and select(2, marks(record))
+  if not key then return false end
+  local line, unstarted = line_of(state, key), batch.unstarted[key] or 0
+  if line.turn - line.up + unstarted >= (line.most or state.most) then return true end
+  if is_limited then batch.unstarted[key] = unstarted + 1 end
+  return false
 end
 
 local function add_to_batch(batch, record)
@@ -91,10 +98,11 @@ local function fill(batch)
   while #batch.records < batch.max do
     local wanted = math.max(1, sure_room(batch))
     local records, origins, normal, low = look_ahead(batch, wanted)
+    if state.limited and state.keys then load(state, keys_of(records)) end
     for i, record in ipairs(records) do
       if whole_size(record) > batch.most_record then
         bury_oversized(record, batch.most_record)
-      elseif is_overtaken(record) then
+      elseif is_overtaken(batch, record) then
         leave(state, record, 'ready')
         join_line(state, select(2, marks(record)), record)
       elseif whole_size(record) > batch.bytes_left and #batch.records > 0 then
@@ -123,7 +131,7 @@ local function start_turns(records)
   for _, key in ipairs(keys) do
     local line = line_of(state, key)
     line.up = line.up - 1
-    if state.key_rate then next_of_key(state.key_rate, line) end
+    next_of_key(state, line)
     if line.up == 0 then
       order[#order + 1] = key
       is_first[key] = true
@@ -141,6 +149,7 @@ local function take_turns(batch)
   batch.is_plain = false
   while started < #batch.records do
     start_turns({unpack(batch.records, started + 1)})
+    batch.unstarted = {}
     local fits = not batch.is_full and state.largest <= batch.most_record
     local more = next_jobs(state, fits and sure_room(batch) or 0, true)
     for _, record in ipairs(renumber(state, more)) do add_to_batch(batch, record) end
@@ -160,7 +169,7 @@ local function pick(request, is_plain)
   local batch = {
     max = state.rules and math.min(request.max, (room())) or request.max,
     bytes_left = request.most_bytes, most_record = request.most_record, is_plain = is_plain,
-    records = {}, returned = {}, taken = {0, 0, 0, 0, 0, 0},
+    records = {}, returned = {}, unstarted = {}, taken = {0, 0, 0, 0, 0, 0},
   }
   fill(batch)
   if state.keys then take_turns(batch) end

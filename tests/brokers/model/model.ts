@@ -7,7 +7,7 @@
 import { deepStrictEqual } from "node:assert";
 import fc from "fast-check";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import type { NewJob, QueueRules } from "../../../src/broker.ts";
+import type { KeyLimit, NewJob, QueueRules } from "../../../src/broker.ts";
 import type { Engine } from "./engines.ts";
 import { Side } from "./side.ts";
 import { type Choice, jobs, STATES, type Step, steps } from "./steps.ts";
@@ -17,6 +17,8 @@ interface Scenario {
   readonly job: fc.Arbitrary<NewJob>;
   readonly rules: QueueRules[];
   readonly isOrderExact: boolean;
+  /** The limits that single keys get. */
+  readonly limits?: (KeyLimit | undefined)[];
   readonly adapt?: (step: Step) => Step[];
 }
 
@@ -35,6 +37,13 @@ const keyed = jobs([undefined, "x", "y", "z"]);
 export const SCENARIOS: Scenario[] = [
   { name: "jobs without keys", job: jobs([undefined]), rules: QUEUE_RULES, isOrderExact: true },
   { name: "the jobs of each key", job: keyed, rules: [...KEY_RULES, ...KEY_RATES], isOrderExact: false },
+  {
+    name: "limits of single keys",
+    job: jobs([undefined, "x", "x", "y"]),
+    rules: KEY_RULES,
+    limits: [undefined, { running: 1 }, { running: 2 }, { running: 5 }],
+    isOrderExact: false,
+  },
   {
     name: "turns between keys",
     adapt: oneTurnAtATime,
@@ -75,12 +84,19 @@ const LAST_STEPS: Step[] = [
 const windowMsOf = (engine: Engine) => (engine.expiresInRealTime ? 3_600_000 : 500);
 
 export function sequences(
-  { job, rules, adapt = (one) => [one] }: Scenario,
+  { job, rules, limits, adapt = (one) => [one] }: Scenario,
   engine: Engine,
 ): fc.Arbitrary<Step[]> {
-  const step = steps(job, rules, windowMsOf(engine)).map((one) =>
+  const usual = steps(job, rules, windowMsOf(engine)).map((one) =>
     one.do === "claim" && engine.countsStoredBytes ? { ...one, maxBytes: undefined } : one,
   );
+  const limit = (all: (KeyLimit | undefined)[]) =>
+    fc.record({
+      do: fc.constant("limitKey"),
+      key: fc.constantFrom("x", "y"),
+      limit: fc.constantFrom(...all),
+    });
+  const step = limits ? fc.oneof({ weight: 6, arbitrary: usual }, limit(limits)) : usual;
   return fc
     .tuple(fc.constantFrom(...rules), fc.array(step, { maxLength: 80, size: "max" }))
     .map(([first, rest]) =>

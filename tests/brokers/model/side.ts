@@ -101,6 +101,8 @@ export class Side {
       case "cancel":
       case "runNow":
         return queue[step.do]!(this.#jobId(step.job));
+      case "limitKey":
+        return queue.limitKey!(step.key, step.limit);
       case "pause":
         return queue.pause!(step.forMs);
       case "resume":

@@ -4,7 +4,15 @@
  * @module
  */
 import fc from "fast-check";
-import type { ClearedState, JobState, NewJob, QueueRules, Save, Verdict } from "../../../src/broker.ts";
+import type {
+  ClearedState,
+  JobState,
+  KeyLimit,
+  NewJob,
+  QueueRules,
+  Save,
+  Verdict,
+} from "../../../src/broker.ts";
 
 /** `over` chooses a connection. Leases, deliveries and jobs are counted back from the newest one. */
 export type Step =
@@ -16,6 +24,7 @@ export type Step =
   | { do: "renew" | "abandon"; over: number; leases: number[] }
   | { do: "exchange"; over: number; settle: Choice[]; renew: number[]; max: number; memo: string | undefined }
   | { do: "open"; rules: QueueRules | undefined }
+  | { do: "limitKey"; key: string; limit: KeyLimit | undefined }
   | { do: "pass"; ms: number }
   | { do: "peek"; state: JobState; limit: number; search: string; newestFirst: boolean }
   | { do: "clear"; states: ClearedState[] }

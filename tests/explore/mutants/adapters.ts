@@ -347,7 +347,7 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "redis-turn-lasts",
     loses: "a held job keeps its turn until it has ended",
     file: "adapters/redis/scripts/keys.ts",
-    search: "line.turn < q.most and length_of(line) > 0",
+    search: "line.turn < (line.most or q.most) and length_of(line) > 0",
     replace: "length_of(line) > 0",
     tests: REDIS,
   },
