@@ -89,7 +89,7 @@ export { allQueueNames, assertHasWorkflows, CURSOR, FILTER, listRuns } from "./w
 // Whole queues, with their keys, groups and schedules
 
 export { LIMIT_DURATIONS } from "./define/handler_durations.ts";
-export { LIMITS } from "./define/options.ts";
+export { KEY_LIMIT, LIMITS } from "./define/options.ts";
 export {
   allGroups,
   cancelGroup,
@@ -99,6 +99,7 @@ export {
   groupDetailsOf,
   listGroups,
 } from "./job/groups/lookup.ts";
+export { limitedKeys, limitKey } from "./job/key_limits.ts";
 export { FOR_MS, pausedKeys, pauseKey, resumeKey } from "./job/paused_keys/changes.ts";
 export { clearQueue, countJobs, pauseQueue } from "./producer/queue_control.ts";
 export {

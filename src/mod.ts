@@ -30,7 +30,9 @@ export type {
   FollowUp,
   JobState,
   KeepDone,
+  KeyLimit,
   KeyRules,
+  LimitedKey,
   NewJob,
   PeekedJob,
   Priority,
@@ -61,7 +63,7 @@ export {
   type QueueRef,
 } from "./define/enqueue_options.ts";
 export type { FailedJob, NotUndone } from "./define/failed_job.ts";
-export type { HandlerOptionsInput } from "./define/handler_durations.ts";
+export type { HandlerOptionsInput, KeyLimitOptions } from "./define/handler_durations.ts";
 export type { Job, PauseKeyOptions, RetryOptions } from "./define/job.ts";
 export type { ErrorSite, OnError } from "./define/on_error.ts";
 export {

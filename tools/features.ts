@@ -61,6 +61,7 @@ const FEATURES: Readonly<Record<string, Supports>> = {
   "[A rate over all workers, timed pauses](limits.md)": can("rate"),
   "[A limit of running jobs over all workers](limits.md)": can("limits"),
   "[Keys, fair turns, strict order](limits.md#fair-turns)": can("keys"),
+  "[A limit for one key](limits.md#limit-one-key)": has("limitKey"),
   "[Workflows](workflows.md)": can("commit"),
   "[`onFailure`](jobs-and-handlers.md#dead-letters)": can("commit"),
   "[Progress, notes](single-jobs.md)": can("save"),

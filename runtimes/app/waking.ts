@@ -18,6 +18,7 @@ const READS: readonly string[] = [
   "group",
   "groups",
   "journal",
+  "limitedKeys",
   "limits",
   "list",
   "pausedKeys",

@@ -33,6 +33,7 @@ export const COMMANDS: Commands = {
   redrive: () => import("./commands/redrive.ts"),
   pause: () => import("./commands/pause.ts"),
   resume: () => import("./commands/resume.ts"),
+  limit: () => import("./commands/limit.ts"),
   clear: () => import("./commands/clear.ts"),
   move: () => import("./commands/move.ts"),
   schedules: () => import("./commands/schedules.ts"),

@@ -61,6 +61,8 @@ type Control =
   | "pauseKey"
   | "resumeKey"
   | "pausedKeys"
+  | "limitKey"
+  | "limitedKeys"
   | "restart"
   | "delete"
   | "journal"
@@ -238,6 +240,8 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
     pauseKey: checked(producer.pauseKey),
     resumeKey: checked(producer.resumeKey),
     pausedKeys: checked(producer.pausedKeys),
+    limitKey: checked(producer.limitKey),
+    limitedKeys: checked(producer.limitedKeys),
     restart: checked(producer.restart),
     delete: checked(producer.delete),
     journal: checked(producer.journal),

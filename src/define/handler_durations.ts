@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { QueueRules } from "../broker.ts";
+import type { KeyLimit, QueueRules } from "../broker.ts";
 import type { Duration, DurationNames } from "../util/duration.ts";
 import {
   BACKOFF_DURATIONS,
@@ -18,6 +18,9 @@ type WithRate<Rules> = Omit<Rules, "rate" | "perKey"> & {
   /** The most jobs that start in a period, such as `{ jobs: 100, per: "1 minute" }`. */
   readonly rate?: QueueRules["rate"] | { readonly jobs: number; readonly per: Duration };
 };
+
+/** The limit that `limitKey` gives a key. A field that is left out falls back on `limits.perKey`. */
+export type KeyLimitOptions = WithRate<KeyLimit>;
 
 /** The options that `handle` takes: {@linkcode HandlerOptions}, with times also as durations. */
 export interface HandlerOptionsInput extends Omit<HandlerOptions, "limits" | "backoff"> {
@@ -36,7 +39,8 @@ export interface HandlerOptionsInput extends Omit<HandlerOptions, "limits" | "ba
 }
 
 const RATE: DurationNames = { per: "perMs" };
-export const LIMIT_DURATIONS: DurationNames = { rate: RATE, perKey: { rate: RATE } };
+export const KEY_LIMIT_DURATIONS: DurationNames = { rate: RATE };
+export const LIMIT_DURATIONS: DurationNames = { rate: RATE, perKey: KEY_LIMIT_DURATIONS };
 export const HANDLER_DURATIONS: DurationNames = {
   timeout: "timeoutMs",
   lease: "leaseMs",

@@ -167,11 +167,9 @@ const PREFETCH = v.custom<number | "auto" | { readonly auto: number }>(
   `${JOBS.message}, "auto", or { auto: MOST }`,
 );
 const RATE = options({ jobs: whole(1), perMs: whole(1, undefined, "whole milliseconds") });
-const PER_KEY = options({
-  running: v.optional(whole(1)),
-  rate: v.optional(RATE),
-  ordered: v.optional(flag),
-});
+/** The fields of the limit of one key. */
+export const KEY_LIMIT = { running: v.optional(whole(1)), rate: v.optional(RATE) };
+const PER_KEY = options({ ...KEY_LIMIT, ordered: v.optional(flag) });
 /** The schema of a queue's rules. */
 export const LIMITS = options({
   running: v.optional(whole(1)),

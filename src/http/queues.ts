@@ -16,8 +16,11 @@ import {
   FOR_MS,
   firstLines,
   ID,
+  KEY_LIMIT,
   LIMIT_DURATIONS,
   LIMITS,
+  limitedKeys,
+  limitKey,
   listedJob,
   listedPage,
   MAX_MINUTES,
@@ -94,6 +97,7 @@ export const CLEAR_OPTIONS = options({
 });
 export const PAUSE_OPTIONS = options({ forMs: FOR_MS, key: v.optional(ID) });
 export const RESUME_OPTIONS = options({ key: v.optional(ID) });
+export const KEY_LIMIT_OPTIONS = options({ key: ID, ...KEY_LIMIT });
 const IN_BODY = "Options are JSON in the request's body";
 
 export interface QueueRouteOptions {
@@ -279,6 +283,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     return c.json({
       queue: queue.name,
       keys: await pausedKeys({ broker: registry.broker, queue, platform }),
+      limits: queue.limitedKeys ? await limitedKeys({ broker: registry.broker, queue }) : [],
     });
   });
   refuseOtherMethods(routes, "/queues/:queue/paused-keys", READ_METHODS);
@@ -296,7 +301,18 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     return c.json({ queue: name, rules });
   });
 
-  for (const verb of ["redrive", "clear", "pause", "resume", "limits"]) {
+  routes.post("/queues/:queue/limit-key", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const target = await registry.target(c.req.param("queue"));
+    const { key, ...limit } = await jsonOptionsOf(
+      c.req.raw,
+      withDurations(KEY_LIMIT_OPTIONS, LIMIT_DURATIONS),
+    );
+    await limitKey(target, key, limit);
+    return c.json({ queue: target.queue.name, key, ...limit });
+  });
+
+  for (const verb of ["redrive", "clear", "pause", "resume", "limits", "limit-key"]) {
     refuseOtherMethods(routes, `/queues/:queue/${verb}`, CHANGE_METHODS);
   }
   return routes;

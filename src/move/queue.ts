@@ -27,6 +27,7 @@ import { ScheduleStore } from "../schedules/store.ts";
 import { counted } from "../util/counted.ts";
 import type { FamilyMove } from "./families.ts";
 import { moveKept } from "./kept_messages.ts";
+import { copyKeyLimits, dropKeyLimits } from "./key_limits.ts";
 import { withListings } from "./listings.ts";
 import { copyPauses, dropPauses, unblocked, wakeBlockers } from "./paused_keys.ts";
 import { assertTakesRuns, withJoinedSave, withPages } from "./runs.ts";
@@ -75,6 +76,7 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
   await rescueSchedules(source, platform);
   let schedules = await moveOwnSchedules(host, move);
   const pauses = await copyPauses(move, platform);
+  const limited = await copyKeyLimits(move, (text) => host.warn(text));
   const { ready = 0, delayed = 0, dead = 0 } = (await source.sizes?.()) ?? {};
   const showProgress = host.startProgress();
   let taken = 0;
@@ -127,7 +129,10 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
     );
   }
   const held = (await source.sizes?.())?.held ?? 0;
-  if (held === 0) await dropPauses(source, platform, pauses);
+  if (held === 0) {
+    await dropPauses(source, platform, pauses);
+    await dropKeyLimits(source, limited);
+  }
   return {
     queue: source.name,
     moved,

@@ -5,7 +5,16 @@
  */
 
 import * as v from "valibot";
-import type { Broker, BrokerLimits, BrokerQueue, Enqueued, JobState, NewJob, RawBody } from "../broker.ts";
+import type {
+  Broker,
+  BrokerLimits,
+  BrokerQueue,
+  Enqueued,
+  JobState,
+  LimitedKey,
+  NewJob,
+  RawBody,
+} from "../broker.ts";
 import { wellFormed } from "../define/body.ts";
 import type {
   EnqueueOptions,
@@ -14,6 +23,7 @@ import type {
   QueueName,
   QueueRef,
 } from "../define/enqueue_options.ts";
+import type { KeyLimitOptions } from "../define/handler_durations.ts";
 import { isWorkflow } from "../define/handler_kinds.ts";
 import type { PauseKeyOptions } from "../define/job.ts";
 import { defaultSettings } from "../define/queue.ts";
@@ -30,6 +40,7 @@ import {
   type ListGroupsOptions,
   listGroups,
 } from "../job/groups/lookup.ts";
+import { limitedKeys, limitKey } from "../job/key_limits.ts";
 import type { BulkAction, BulkResult, RunPage } from "../job/list/types.ts";
 import { type PausedKey, pausedKeys, pauseKey, resumeKey } from "../job/paused_keys/changes.ts";
 import type { Signalled } from "../job/waits/signal.ts";
@@ -292,6 +303,22 @@ export class Producer {
   /** Returns the paused keys, and when their pauses end. */
   async pausedKeys(queue: QueueName): Promise<readonly PausedKey[]> {
     return pausedKeys({ ...this.#target, queue: await this.#existing.get(queue) });
+  }
+
+  /**
+   * Gives a key a limit of its own in place of `limits.perKey`, or removes it with `undefined`. It holds for
+   * all workers from their next claim on, and outlasts deploys.
+   *
+   * @throws {NotSupportedError} when the broker has no keys. So does the next method.
+   * @throws {TooLargeError} when 1,000 other keys of the queue have a limit.
+   */
+  async limitKey(queue: QueueName, key: string, limit: KeyLimitOptions | undefined): Promise<void> {
+    await limitKey(await this.#whole(queue), key, limit);
+  }
+
+  /** Returns the keys that have a limit of their own, with their limits. */
+  async limitedKeys(queue: QueueName): Promise<readonly LimitedKey[]> {
+    return limitedKeys(await this.#whole(queue));
   }
 
   /**

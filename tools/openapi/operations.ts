@@ -21,6 +21,7 @@ import { SHARD_PATTERN } from "../../src/http/monitoring.ts";
 import { MOVE_OPTIONS } from "../../src/http/move.ts";
 import {
   CLEAR_OPTIONS,
+  KEY_LIMIT_OPTIONS,
   PAUSE_OPTIONS,
   PEEK_PARAMETERS,
   QUEUES_PARAMETERS,
@@ -389,7 +390,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "GET /v1/queues/{queue}/paused-keys": {
     id: "listPausedKeys",
     tag: "Queues",
-    summary: "Returns the queue's paused keys",
+    summary: "Returns the queue's paused keys, and the keys with a limit of their own",
     responses: { 200: response.PAUSED_KEYS },
     errors: ["not-supported"],
   },
@@ -401,6 +402,16 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     options: LIMITS,
     responses: { 200: response.LIMITED },
     errors: ["not-supported"],
+  },
+  "POST /v1/queues/{queue}/limit-key": {
+    id: "limitKey",
+    tag: "Queues",
+    summary: "Gives one `key` a limit of its own, which outlasts deploys",
+    description:
+      "Without `running` and `rate`, it removes the key's limit. A rate's `per` takes a duration such as `10s`.",
+    options: KEY_LIMIT_OPTIONS,
+    responses: { 200: response.KEY_LIMITED },
+    errors: ["not-supported", "too-large"],
   },
   "GET /v1/queues/{queue}/schedules": {
     id: "listSchedules",

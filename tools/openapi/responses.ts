@@ -11,6 +11,7 @@ import type {
   GroupRef,
   JobRef,
   KeyRules,
+  LimitedKey,
   QueueRules,
   QueueSizes,
   Rate,
@@ -516,6 +517,7 @@ export const MOVE_REPLY = v.union([
     broker: text,
     partition: v.optional(text),
     capabilities: v.array(text),
+    limitsKeys: v.optional(flag),
     queues: v.array(v.object({ name: text, dedupeWindowMs: ms })),
   }),
 ]);
@@ -538,9 +540,12 @@ export const SCHEDULES = v.object({ queue: text, schedules: v.array(SCHEDULE) })
 export const REDRIVEN = v.object({ queue: text, ...redriven, absent: v.optional(redriven.absent) });
 export const CLEARED = v.object({ queue: text, cleared: described(count, "The number of deleted jobs") });
 export const PAUSED = v.object({ queue: text, paused: flag, forMs: v.optional(ms), key: v.optional(text) });
+const limitedKey = { key: text, running: v.optional(count), rate: v.optional(rate) };
+export const KEY_LIMITED = v.object({ queue: text, ...limitedKey });
 export const PAUSED_KEYS = v.object({
   queue: text,
   keys: v.array(v.object({ key: text, until: v.optional(time) })),
+  limits: v.array(shape<LimitedKey>(limitedKey)),
 });
 export const LIMITED = v.object({ queue: text, rules: RULES });
 export const ENQUEUED_BATCH = v.object({ jobs: v.array(ENQUEUED) });

@@ -1,6 +1,8 @@
+import { NotSupportedError } from "../../../src/errors.ts";
 import { ID } from "../../../src/internal.ts";
 import { exactDuration } from "../duration.ts";
 import { checkFlag, UsageError } from "../flags.ts";
+import { limitedKeyLine } from "../limits.ts";
 import { ONE_ID } from "../one_job.ts";
 import { printable } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
@@ -17,7 +19,7 @@ With ID, pauses that run of a workflow. Its running steps finish, and nothing el
   flags: {
     for: { kind: "duration", help: "end the pause after this time, such as 90s, 10m or 2h" },
     key: { kind: "text", value: "KEY", help: "pause only the jobs with this key" },
-    list: { kind: "switch", help: "show the paused keys, and pause nothing" },
+    list: { kind: "switch", help: "show the paused keys and those with a limit, and pause nothing" },
   },
   makes: ({ flags, rest }) => rest.length === 0 && !flags.list,
   check({ flags, rest }) {
@@ -33,12 +35,18 @@ With ID, pauses that run of a workflow. Its running steps finish, and nothing el
   async run({ queue, io, print }, { flags, rest: [id] }) {
     if (flags.list) {
       const keys = await queue.pausedKeys();
-      if (flags.json || keys.length === 0) print(`Queue ${queue.name} has no paused keys`, { keys });
+      // The adapter of an earlier release can pause keys, but not limit them.
+      const limits = await queue
+        .limitedKeys()
+        .catch((error) => (error instanceof NotSupportedError ? [] : Promise.reject(error)));
+      if (flags.json || keys.length === 0)
+        print(`Queue ${queue.name} has no paused keys`, { keys, ...(limits.length > 0 && { limits }) });
       else
         for (const { key, until } of keys)
           io.out(
             printable(`${key}: until ${until === undefined ? "resumed" : new Date(until).toISOString()}`),
           );
+      if (!flags.json) for (const one of limits) io.out(printable(limitedKeyLine(one)));
       return 0;
     }
     if (id !== undefined) {

@@ -3,11 +3,12 @@
  *
  * @module
  */
-import type { KeyRules, QueueSizes } from "../../../src/broker.ts";
+import type { QueueSizes } from "../../../src/broker.ts";
 import { MAX_RUNS, type TroubledRuns } from "../../../src/internal.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
-import { exactDuration, shownDuration } from "../duration.ts";
+import { shownDuration } from "../duration.ts";
 import type { Io } from "../io.ts";
+import { limitsOf } from "../limits.ts";
 import { printable } from "../printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import type { CountedQueue } from "../store/store.ts";
@@ -87,12 +88,4 @@ export function notesOf({ paused, pauseEndsInMs, waiting, rules = {} }: QueueSiz
     ...(ofQueue === "" ? [] : [`at most ${ofQueue}`]),
     ...(ofKey === "" ? [] : [`per key ${ofKey}`]),
   ];
-}
-
-function limitsOf({ running, rate, ordered }: KeyRules): string {
-  return [
-    ...(running === undefined ? [] : [`${running.toLocaleString("en")} at a time`]),
-    ...(rate === undefined ? [] : [`${rate.jobs.toLocaleString("en")} per ${exactDuration(rate.perMs)}`]),
-    ...(ordered ? ["one by one, in order"] : []),
-  ].join(", ");
 }

@@ -33,9 +33,11 @@ export class WorkerBroker implements Broker {
   /** The queues that the Worker declares. Cloudflare does not list objects. */
   readonly definitions: readonly QueueDefinition[];
   readonly #api: WorkerApi;
+  readonly #verbs: readonly string[];
 
-  constructor(api: WorkerApi, { broker, partition, capabilities, queues }: MoveOffer) {
+  constructor(api: WorkerApi, { broker, partition, capabilities, limitsKeys, queues }: MoveOffer) {
     this.#api = api;
+    this.#verbs = MOVE_VERBS.filter((verb) => limitsKeys || (verb !== "limitKey" && verb !== "limitedKeys"));
     this.name = broker;
     this.partition = partition;
     this.capabilities = new Set(capabilities);
@@ -59,7 +61,7 @@ export class WorkerBroker implements Broker {
   /** The Worker opens the queue for each call, with its own settings. */
   queue(name: string, { leaseMs }: QueueSettings): BrokerQueue {
     this.define(name);
-    const calls = MOVE_VERBS.map((verb) => [verb, (...args: unknown[]) => this.#api.call(name, verb, args)]);
+    const calls = this.#verbs.map((verb) => [verb, (...args: unknown[]) => this.#api.call(name, verb, args)]);
     const remote = Object.fromEntries(calls) as Pick<Queue, (typeof MOVE_VERBS)[number]>;
     const peek: Queue["peek"] = async (...args) => (await remote.peek(...args)).map(received);
     return {

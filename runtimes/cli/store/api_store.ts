@@ -6,7 +6,7 @@
 import { ResultTimeoutError } from "../../../src/errors.ts";
 import type { QueueReport } from "../../../src/http/internal.ts";
 import { type ChangedJob, GROUPS_PER_PAGE, type Redriven } from "../../../src/internal.ts";
-import type { BulkPage, GroupDetails, RunPage, SavedJournal } from "../../../src/mod.ts";
+import type { BulkPage, GroupDetails, LimitedKey, RunPage, SavedJournal } from "../../../src/mod.ts";
 import { idToSegment } from "../../../src/util/id_paths.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
 import { CommandError } from "../flags.ts";
@@ -149,6 +149,10 @@ function apiQueue(api: Api, name: string): ManagedQueue {
     // Earlier versions of the API would resume the whole queue. They refuse the first request.
     resumeKey: (key) => field("paused-keys", "keys").then(() => field("resume", "key", { key })),
     pausedKeys: () => field("paused-keys", "keys"),
+    limitKey: (key, limit) => field("limit-key", "key", { key, ...limit }),
+    // Earlier versions of the API have no such limits.
+    limitedKeys: async () =>
+      (await ask<{ keys: unknown; limits?: LimitedKey[] }>("paused-keys", "keys")).limits ?? [],
     async groups() {
       const all: GroupDetails[] = [];
       for (;;) {

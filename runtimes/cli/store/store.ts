@@ -13,6 +13,8 @@ import type {
   BulkPage,
   GroupDetails,
   JobDetails,
+  KeyLimit,
+  LimitedKey,
   PausedKey,
   RunFilter,
   RunPage,
@@ -87,6 +89,8 @@ export interface ManagedQueue {
   pauseKey(key: string, forMs: number | undefined): Promise<unknown>;
   resumeKey(key: string): Promise<unknown>;
   pausedKeys(): Promise<readonly PausedKey[]>;
+  limitKey(key: string, limit: KeyLimit): Promise<unknown>;
+  limitedKeys(): Promise<readonly LimitedKey[]>;
   groups(): Promise<readonly GroupDetails[]>;
   group(id: string): Promise<GroupDetails | undefined>;
   cancelGroup(id: string): Promise<boolean>;

@@ -1,5 +1,5 @@
 /**
- * Scenarios with paused keys and with debouncing.
+ * Scenarios with paused keys, with the limits of single keys, and with debouncing.
  *
  * @module
  */
@@ -81,6 +81,47 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
       };
     },
     expected: { recorded: ["bob", [{ key: "ada" }], ...Array(30).fill("ada")] },
+  },
+  {
+    name: "one key gets more running jobs than the queue's rule, and another one a rate",
+    needs: ["keys"],
+    app: ({ record }) => {
+      const exports = queue("tenant-exports");
+      const running = { big: 0, other: 0, slow: 0 };
+      const peaks = { ...running };
+      let enqueuedAt = 0;
+      let ended = 0;
+      const handler = exports.handle(
+        async (job) => {
+          const key = job.key as keyof typeof running;
+          peaks[key] = Math.max(peaks[key], ++running[key]);
+          await (key === "big" ? untilTrue(() => peaks.big >= 4) : new Promise((end) => setTimeout(end, 20)));
+          running[key] -= 1;
+          // The third job of the slow key comes two intervals after the first.
+          if (++ended === 14) record([peaks, Date.now() >= enqueuedAt + 590]);
+        },
+        { concurrency: 8, limits: { perKey: { running: 1 } } },
+      );
+      const jobs = Object.entries({ big: 8, other: 3, slow: 3 }).flatMap(([key, count]) =>
+        Array(count).fill({ body: null, key }),
+      );
+      return {
+        queues: [handler],
+        async start(producer) {
+          await producer.limitKey(exports, "big", { running: 4 });
+          await producer.limitKey(exports, "slow", { rate: { jobs: 1, per: "300ms" } });
+          record((await producer.limitedKeys(exports)).map(({ key }) => key));
+          enqueuedAt = Date.now();
+          await producer.enqueueMany(exports, jobs);
+        },
+      };
+    },
+    expected: {
+      recorded: [
+        ["big", "slow"],
+        [{ big: 4, other: 1, slow: 1 }, true],
+      ],
+    },
   },
   ...(["job", "run"] as const).map(
     (kind): Scenario => ({

@@ -29,6 +29,7 @@ const COMMANDS = [
   "redrive",
   "pause",
   "resume",
+  "limit",
   "clear",
   "schedules",
   "check",

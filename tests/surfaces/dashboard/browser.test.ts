@@ -236,6 +236,19 @@ test("Escape closes a question, and the focus returns to its button", async () =
   await page.waitForSelector("dialog[open]");
 });
 
+test("a queue shows its paused keys and the limits of single keys", async () => {
+  await served.producer.pauseKey(reports, "acme");
+  await served.producer.limitKey(reports, "acme", { running: 20 });
+  await served.producer.limitKey(reports, "bolt", { rate: { jobs: 5, per: "10s" } });
+  const { page, faults } = await signedIn("#/queues/reports");
+  await sees(page, "Paused and limited keys");
+  expect(await textsOf(page, ".keys li > *")).toEqual([
+    ...["acme", "paused", "at most 20 jobs at the same time"],
+    ...["bolt", "at most 5 jobs in 10 s"],
+  ]);
+  expect([faults, await accessibilityFaults(page)]).toEqual([[], []]);
+});
+
 test("a job whose delay is endless is listed", async () => {
   await served.producer.enqueue(mails, { to: "x" }, { id: "endless", delayMs: Number.MAX_SAFE_INTEGER });
   const { page, faults } = await signedIn("#/queues/mails/delayed");

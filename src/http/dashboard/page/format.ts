@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { QueueRules } from "../../../broker.ts";
 import { causeIn } from "../../../root_cause.ts";
 
 const WHOLE = new Intl.NumberFormat("en");
@@ -108,4 +109,17 @@ export function causeOf(error: string): { readonly name: string; readonly search
   const line = withoutName(causeIn(error)).slice(0, 120);
   const search = line.split(/\d+/).reduce((longest, part) => (part.length > longest.length ? part : longest));
   return { name: line.replace(/\d+/g, "…"), search: search.trim() };
+}
+
+/** Returns limits as a sentence without its end. */
+export function rulesText({ running, rate, perKey }: QueueRules): string {
+  const parts: string[] = [];
+  if (running !== undefined) parts.push(`${counted(running, "job")} at the same time`);
+  if (rate !== undefined) parts.push(`${counted(rate.jobs, "job")} in ${duration(rate.perMs)}`);
+  if (perKey !== undefined) {
+    const { ordered = false, ...rest } = perKey;
+    const own = rulesText(rest);
+    parts.push(`for each key ${[own, ordered ? "one by one in order" : ""].filter(Boolean).join(", ")}`);
+  }
+  return parts.join(", ");
 }

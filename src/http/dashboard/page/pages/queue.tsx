@@ -16,12 +16,12 @@ import {
   removeSome,
   resume,
 } from "../actions.tsx";
-import type { QueueRules } from "../api.ts";
 import { type Board, type BoardQueue, FAILURES, quotient, summed } from "../board.ts";
-import { average, count, counted, duration, waiting } from "../format.ts";
+import { average, count, duration, rulesText, waiting } from "../format.ts";
 import { Chart, Range, type RangeProps } from "../parts/chart.tsx";
 import { ClaimPicture } from "../parts/claim.tsx";
 import { Icon } from "../parts/icon.tsx";
+import { Keys } from "../parts/keys.tsx";
 import { Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
 import { JobList, LastFailures, STATE_NAMES } from "./jobs.tsx";
@@ -200,6 +200,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
           `${waiting(sizes.waiting, "ready job")} for another job of the same key. `}
         {sizes?.rules !== undefined && `Limits: ${rulesText(sizes.rules)}.`}
       </p>
+      <Keys queue={name} />
       {(sizes?.dead ?? 0) > 0 && <LastFailures queue={name} total={sizes?.dead ?? 0} />}
       {own !== undefined && (
         <section class="charts">
@@ -254,17 +255,4 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
       {stats !== null && <ClaimPicture {...stats} />}
     </>
   );
-}
-
-/** Returns a queue's limits as a sentence without its end. */
-function rulesText({ running, rate, perKey }: QueueRules): string {
-  const parts: string[] = [];
-  if (running !== undefined) parts.push(`${counted(running, "job")} at the same time`);
-  if (rate !== undefined) parts.push(`${counted(rate.jobs, "job")} in ${duration(rate.perMs)}`);
-  if (perKey !== undefined) {
-    const { ordered = false, ...rest } = perKey;
-    const own = rulesText(rest);
-    parts.push(`for each key ${[own, ordered ? "one by one in order" : ""].filter(Boolean).join(", ")}`);
-  }
-  return parts.join(", ");
 }

@@ -1,0 +1,42 @@
+/**
+ * The keys of a queue that are paused, or have a limit of their own.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import type { LimitedKey, PausedKey } from "../../../../mod.ts";
+import { queuePath, usePolled } from "../api.ts";
+import { clock, rulesText, visible } from "../format.ts";
+
+/** Both change rarely, and each poll costs the broker two requests. */
+const POLL_MS = 30_000;
+
+export function Keys({ queue }: { readonly queue: string }): JSX.Element | null {
+  const { data } = usePolled<{ keys: readonly PausedKey[]; limits: readonly LimitedKey[] }>(
+    queuePath(queue, "paused-keys"),
+    POLL_MS,
+  );
+  const pauses = new Map(data?.keys.map((one) => [one.key, one]));
+  const limits = new Map(data?.limits.map((one) => [one.key, one]));
+  const keys = [...new Set([...pauses.keys(), ...limits.keys()])].sort();
+  if (keys.length === 0) return null;
+  return (
+    <section class="keys">
+      <header class="bar">
+        <h2>Paused and limited keys</h2>
+      </header>
+      <ul>
+        {keys.map((key) => {
+          const [pause, limit] = [pauses.get(key), limits.get(key)];
+          return (
+            <li key={key}>
+              <code>{visible(key)}</code>
+              {pause && <span class="chip">paused{pause.until && ` until ${clock(pause.until)}`}</span>}
+              {limit && <span>at most {rulesText(limit)}</span>}
+            </li>
+          );
+        })}
+      </ul>
+    </section>
+  );
+}

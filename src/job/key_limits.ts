@@ -1,0 +1,45 @@
+/**
+ * Sets and lists the limits of single keys, for producers, the HTTP API and commands.
+ *
+ * @module
+ */
+import { type Broker, type BrokerQueue, type LimitedKey, MAX_LIMITED_KEYS, offers } from "../broker.ts";
+import { KEY_LIMIT_DURATIONS, type KeyLimitOptions } from "../define/handler_durations.ts";
+import { KEY_LIMIT } from "../define/options.ts";
+import { notSupported, TooLargeError } from "../errors.ts";
+import { shownId, storedId } from "../names.ts";
+import { inMilliseconds } from "../util/duration.ts";
+import { options, validate, validateValue } from "../util/validate.ts";
+import { ID } from "./enqueue/new_jobs.ts";
+
+interface LimitTarget {
+  readonly broker: Pick<Broker, "name">;
+  readonly queue: BrokerQueue;
+}
+
+const LIMIT = options(KEY_LIMIT);
+const FEATURE = "limits for single keys";
+
+/** Replaces the limit of a key. Without `running` and `rate`, it removes the limit. */
+export async function limitKey(
+  { broker, queue }: LimitTarget,
+  key: string,
+  given: KeyLimitOptions = {},
+): Promise<void> {
+  if (!offers(queue, "limitKey")) throw notSupported(broker, FEATURE);
+  const purpose = `to limit a key of queue ${queue.name}`;
+  const stored = storedId(validateValue("key", ID, key, purpose));
+  const limit = validate(LIMIT, inMilliseconds(given, KEY_LIMIT_DURATIONS, purpose), purpose);
+  if (await queue.limitKey(stored, (limit.running ?? limit.rate) === undefined ? undefined : limit)) return;
+  throw new TooLargeError(
+    `Queue ${queue.name} already has ${MAX_LIMITED_KEYS} keys with a limit of their own. Remove some, or change limits.perKey`,
+  );
+}
+
+/** Returns the keys in alphabetical order. */
+export async function limitedKeys({ broker, queue }: LimitTarget): Promise<LimitedKey[]> {
+  if (!offers(queue, "limitedKeys")) throw notSupported(broker, FEATURE);
+  return (await queue.limitedKeys())
+    .map(({ key, ...limit }) => ({ key: shownId(key), ...limit }))
+    .sort((a, b) => (a.key < b.key ? -1 : 1));
+}

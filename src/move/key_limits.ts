@@ -1,0 +1,37 @@
+/**
+ * Moves the limits of single keys.
+ *
+ * @module
+ */
+import { type BrokerQueue, MAX_LIMITED_KEYS, offers } from "../broker.ts";
+import { TooLargeError } from "../errors.ts";
+import type { MovingQueue } from "../job/groups/moving.ts";
+
+/**
+ * Call before the first job moves. A limit that the new broker has for the same key stays. Returns the keys
+ * whose limits the old broker no longer needs.
+ */
+export async function copyKeyLimits(
+  { source, target }: MovingQueue,
+  warn: (text: string) => void,
+): Promise<string[]> {
+  const limits = (await source.limitedKeys?.()) ?? [];
+  if (limits.length === 0) return [];
+  if (!offers(target, "limitKey")) {
+    warn(`The limits of single keys of ${source.name} stay at the old broker, because the new one has none`);
+    return [];
+  }
+  const known = new Set((await target.limitedKeys?.())?.map(({ key }) => key));
+  for (const { key, ...limit } of limits) {
+    if (known.has(key) || (await target.limitKey(key, limit))) continue;
+    throw new TooLargeError(
+      `Queue ${source.name} has more than ${MAX_LIMITED_KEYS} keys with a limit of their own at both brokers together. Remove some`,
+    );
+  }
+  return limits.map(({ key }) => key);
+}
+
+/** Call after the last job has moved. Otherwise a later move would bring back limits that were removed. */
+export async function dropKeyLimits(source: BrokerQueue, keys: readonly string[]): Promise<void> {
+  for (const key of keys) await source.limitKey?.(key);
+}

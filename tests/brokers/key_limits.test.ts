@@ -1,0 +1,23 @@
+// needs: redis, postgres
+import { expect, test } from "bun:test";
+import { startRedisOverHttp } from "../support/gateway.ts";
+import { changeLimitUnderLoad, HIGH } from "../support/limited_key_load.ts";
+import { sized } from "../support/sized.ts";
+import { STORES } from "../support/workflow_stores.ts";
+
+const BROKERS = { sqlite: STORES.sqlite!, postgres: STORES.postgres!, "redis over HTTP": startRedisOverHttp };
+
+test.each(Object.entries(BROKERS))(
+  "%s: of 1,000 keys on three workers, one is raised from 2 to 20 running jobs and lowered again",
+  async (name, start) => {
+    const server = await start();
+    try {
+      const report = await changeLimitUnderLoad(() => server.connect(), sized(2, 20));
+      console.log(name, JSON.stringify(report));
+      expect(report).toMatchObject({ peak: HIGH, beyondLimit: 0, left: 0 });
+    } finally {
+      await server.stop();
+    }
+  },
+  sized(120_000, 600_000),
+);
