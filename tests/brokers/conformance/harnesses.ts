@@ -15,10 +15,10 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 347,
-  sqlite: 361,
-  redis: 361,
-  postgres: 361,
+  memory: 356,
+  sqlite: 370,
+  redis: 370,
+  postgres: 370,
   nats: 253,
   rabbitmq: 97,
 } as const;
