@@ -226,7 +226,7 @@ function overTcp(text: string, refuse: Refuse): ChosenBroker {
 
 /**
  * Removes the parameters `source=QUEUE:LIST` from a URL, and returns what they say. `format` and `takeFrom`
- * belong to the source before them.
+ * belong to the source before them. A QUEUE with a colon stands in braces, because a LIST may have colons too.
  */
 function takeSources(params: URLSearchParams, refuse: Refuse): RedisSources | undefined {
   const sources = new Map<string, RedisSource>();
@@ -234,8 +234,8 @@ function takeSources(params: URLSearchParams, refuse: Refuse): RedisSources | un
   for (const [name, value] of [...params]) {
     if (name === "source") {
       const [, named = "", list = ""] =
-        /^([\w-]+):(.+)$/.exec(value) ?? refuse("malformed source", "Write ?source=QUEUE:LIST");
-      queue = named;
+        /^([\w.-]+|\{[\w.:-]+\}):(.+)$/.exec(value) ?? refuse("malformed source", "Write ?source=QUEUE:LIST");
+      queue = named.replace(/[{}]/g, "");
       sources.set(queue, { list });
     } else if (name === "format" || name === "takeFrom") {
       const source =

@@ -742,7 +742,16 @@ interface MovingMethods {
 export interface BrokerQueue extends RequiredMethods, OptionalMethods {}
 export type RecordQueue = WithRecords<BrokerQueue>;
 
-export { isHeaderName, isHeaderValue, isJobId, isQueueName, JOB_ID, QUEUE_NAME } from "./names.ts";
+export {
+  isHeaderName,
+  isHeaderValue,
+  isJobId,
+  isPlainQueueName,
+  isQueueName,
+  JOB_ID,
+  QUEUE_NAME,
+  QUEUE_NAME_HELP,
+} from "./names.ts";
 export * from "./port/capabilities.ts";
 export * from "./port/commit.ts";
 export * from "./port/groups.ts";

@@ -66,14 +66,24 @@ function unescaped([mark, ...digits]: string): string {
 }
 
 /** See {@linkcode isQueueName}. */
-export const QUEUE_NAME = /^[A-Za-z0-9_-]{1,100}$/;
+export const QUEUE_NAME = /^[A-Za-z0-9_-][A-Za-z0-9_.:-]{0,99}$/;
+/** Stands after "expected" in the error for a queue's name. */
+export const QUEUE_NAME_HELP = '1 to 100 of A-Z, a-z, 0-9, "_", "-", "." and ":", with no "." or ":" first';
 
 /**
- * True if a text can be the name of a queue: 1 to 100 characters of `A-Z a-z 0-9 _ -`. Such a name needs no
- * escaping in a key, a URL or a file name.
+ * True if a text can be the name of a queue. Such a name needs no escaping in a URL or a metric. It begins
+ * with no dot, because URLs drop the segments `.` and `..`.
  */
 export function isQueueName(name: string): boolean {
   return typeof name === "string" && QUEUE_NAME.test(name);
+}
+
+/**
+ * True for 1 to 100 characters of `A-Z a-z 0-9 _ -`. Such a name needs no escaping in a key, a URL or a file
+ * name. An adapter gets other names only if it has the capability `dottedNames`.
+ */
+export function isPlainQueueName(name: string): boolean {
+  return isQueueName(name) && !/[.:]/.test(name);
 }
 
 const HEADER_NAME = /^[a-z0-9][a-z0-9_-]{0,99}$/;

@@ -49,6 +49,7 @@ const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "urgentSignals",
   "replacesDone",
   "deleteDead",
+  "dottedNames",
   "groups",
   "history",
   "limitKey",

@@ -5,7 +5,14 @@
  * @module
  */
 
-import { type BrokerQueue, MAX_ERROR_LENGTH, type QueueSettings, type Settlement } from "../../src/broker.ts";
+import {
+  type BrokerQueue,
+  type Capability,
+  MAX_ERROR_LENGTH,
+  type QueueSettings,
+  type Settlement,
+  takesName,
+} from "../../src/broker.ts";
 import {
   checkClaim,
   checkEnqueue,
@@ -28,6 +35,8 @@ export interface BrokerState {
   readonly name: string;
   /** True once `close()` was called. */
   readonly isClosed: boolean;
+  /** Without `dottedNames` among them, names with `.` or `:` are refused. */
+  readonly capabilities?: ReadonlySet<Capability>;
 }
 
 /** Returns the error of a call that a closed broker cannot carry out. */
@@ -68,6 +77,8 @@ export function checkedQueue(
   makeQueue: () => BrokerQueue,
 ): BrokerQueue {
   checkQueue(name, settings);
+  if (!takesName(broker, name))
+    throw new RangeError(`Cannot open the queue ${name}: the ${broker.name} broker takes no "." or ":" in names`);
   const queue = makeQueue();
   let isOpen = false;
 

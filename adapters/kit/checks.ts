@@ -10,20 +10,20 @@ import {
   isJobId,
   isQueueName,
   type NewJob,
+  QUEUE_NAME_HELP,
   type QueueSettings,
   type RawBody,
 } from "../../src/broker.ts";
 import { kindOf, LONGEST_TIMER_MS } from "./core.ts";
 
 const ID = "1 to 200 printable ASCII characters without space and |";
-const NAME = "1 to 100 of A-Z a-z 0-9 _ -";
 const MEMO = /^[\x20-\x7e]{0,256}$/;
 const encoder = new TextEncoder();
 
 /** @throws {RangeError} if the name or a setting cannot be used. */
 export function checkQueue(name: string, settings: QueueSettings): void {
   if (!isQueueName(name)) {
-    throw new RangeError(`Cannot open the queue: name is ${shown(name)}; it must be ${NAME}`);
+    throw new RangeError(`Cannot open the queue: name is ${shown(name)}; it must be ${QUEUE_NAME_HELP}`);
   }
   for (const field of ["leaseMs", "requestTimeoutMs", "dedupeWindowMs"] as const) {
     const value = settings[field];
@@ -93,7 +93,7 @@ function checkJob({ id, delayMs, key }: NewJob): void {
 /** @throws {RangeError} if an ack's job has a bad id or delay, or its queue a bad name. */
 export function checkFollowUp(queue: string, job: NewJob): void {
   if (!isQueueName(queue))
-    throw new RangeError(`Cannot enqueue: queue is ${shown(queue)}; it must be ${NAME}`);
+    throw new RangeError(`Cannot enqueue: queue is ${shown(queue)}; it must be ${QUEUE_NAME_HELP}`);
   checkJob(job);
 }
 

@@ -47,7 +47,8 @@ export {
   isHeaderName,
   isHeaderValue,
   isJobId,
-  isQueueName,
+  // Adapters rely on the names that this accepts having no dots or colons.
+  isPlainQueueName as isQueueName,
   MAX_ERROR_LENGTH,
 } from "../../src/broker.ts";
 export { BrokerError, BrokerRefusedError, QueueAbsentError } from "../../src/errors.ts";

@@ -29,6 +29,7 @@ export const ALL_BUT_WAITS: ReadonlySet<Capability> = new Set<Capability>([
   "unique",
   "limits",
   "keys",
+  "dottedNames",
 ]);
 
 /**

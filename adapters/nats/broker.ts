@@ -11,7 +11,7 @@ import { JetStreamApi } from "./api.ts";
 import { natsDiagnostics } from "./diagnostics.ts";
 import { type NatsLibrary, useLibrary } from "./library.ts";
 import { NatsLink } from "./link.ts";
-import { queueNamesOf } from "./names.ts";
+import { queueNamesOf, queueOfToken } from "./names.ts";
 import { type NatsBrokerOptions, type ResolvedNatsOptions, resolveNatsOptions } from "./options.ts";
 import { NatsQueue, QueueParts } from "./queue.ts";
 import { NatsQueueState } from "./queue_state.ts";
@@ -34,6 +34,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "otherQueues",
   "groups",
   "signals",
+  "dottedNames",
 ]);
 const WITH_COMMIT: ReadonlySet<Capability> = new Set([
   ...CAPABILITIES,
@@ -95,7 +96,7 @@ export class BaseNatsBroker implements Broker {
     const streams = await api.streamNames();
     return streams
       .filter((name) => name.startsWith(start))
-      .map((name) => name.slice(start.length))
+      .map((name) => queueOfToken(name.slice(start.length)))
       .sort();
   }
 

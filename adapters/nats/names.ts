@@ -23,8 +23,11 @@ export interface QueueNames {
   readonly news: string;
 }
 
-export function queueNamesOf(prefix: string, queue: string): QueueNames {
+export function queueNamesOf(prefix: string, name: string): QueueNames {
   const root = prefix.toLowerCase();
+  // A dot ends a token, and a stream's name is also a folder's, where Windows allows no colon. No queue has
+  // `~` or `+`. Percent-encoding could exceed the 255 characters of a stream's name.
+  const queue = name.replaceAll(".", "~").replaceAll(":", "+");
   return {
     jobs: `${prefix}_JOBS_${queue}`,
     dead: `${prefix}_DEAD_${queue}`,
@@ -34,6 +37,11 @@ export function queueNamesOf(prefix: string, queue: string): QueueNames {
     stateSubject: `${root}.state.${queue}`,
     news: `${root}.news.${queue}`,
   };
+}
+
+/** Returns the name of the queue whose streams end in this token. */
+export function queueOfToken(token: string): string {
+  return token.replaceAll("~", ".").replaceAll("+", ":");
 }
 
 /** Returns an id as one token of a subject. */

@@ -12,7 +12,7 @@ import { RabbitMqClaims } from "./claims.ts";
 import { fixedClient } from "./client.ts";
 import { RabbitMqConnection } from "./connection.ts";
 import { rabbitMqDiagnostics } from "./diagnostics.ts";
-import { Publisher } from "./publisher.ts";
+import { Publisher, storedName } from "./publisher.ts";
 import { RabbitMqQueue } from "./queue.ts";
 
 export interface RabbitMqBrokerOptions {
@@ -26,7 +26,7 @@ const OPTIONS = options({
 
 export class BaseRabbitMqBroker implements Broker {
   readonly name = "rabbitmq";
-  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["waits", "delay", "abandon"]);
+  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["waits", "delay", "abandon", "dottedNames"]);
   readonly requests = 0;
   /** For claims and acks. If the server lacks memory or disk space, it reads nothing from `#publishing`. */
   readonly #connection: RabbitMqConnection;
@@ -49,12 +49,13 @@ export class BaseRabbitMqBroker implements Broker {
 
   queue(name: string, settings: QueueSettings): BrokerQueue {
     return checkedQueue(this, name, settings, () => {
+      const stored = storedName(name);
       let claims = this.#claims.get(name);
       if (claims === undefined) {
-        claims = new RabbitMqClaims(name, this.#connection, this.#publisher);
+        claims = new RabbitMqClaims(stored, this.#connection, this.#publisher);
         this.#claims.set(name, claims);
       }
-      return new RabbitMqQueue(name, settings, {
+      return new RabbitMqQueue(stored, settings, {
         connection: this.#connection,
         publisher: this.#publisher,
         claims,

@@ -28,11 +28,16 @@ function nameOf(step: number): string {
   return `eddy.delay.${SHORTEST_STEP_MS * 2 ** step}`;
 }
 
+/** Returns a queue's name as one word of a routing key. Otherwise `b` would also get the jobs of `a.b`. */
+export function toWord(queue: string): string {
+  return queue.replaceAll(".", "~");
+}
+
 /** Returns where to publish a delayed job. The delay is rounded up to 125 ms. */
 export function delayRouteOf(queue: string, delayMs: number): { exchange: string; key: string } {
   const units = Math.ceil(delayMs / SHORTEST_STEP_MS);
   const bits = units.toString(2).padStart(STEPS, "0").split("").reverse();
-  return { exchange: nameOf(longestStep(delayMs)), key: `${bits.join(".")}.${queue}` };
+  return { exchange: nameOf(longestStep(delayMs)), key: `${bits.join(".")}.${toWord(queue)}` };
 }
 
 function longestStep(delayMs: number): number {

@@ -8,7 +8,7 @@ import type { RawBody } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
 import { BrokerError, BrokerRefusedError, NotSupportedError } from "../kit/core.ts";
 import { closeSoon, LateError, type RabbitMqConnection, replyCode } from "./connection.ts";
-import { DUE_EXCHANGE, declareDelays, delayRouteOf, LONGEST_DELAY_MS } from "./delays.ts";
+import { DUE_EXCHANGE, declareDelays, delayRouteOf, LONGEST_DELAY_MS, toWord } from "./delays.ts";
 
 /** The client keeps a buffer for each message that is on its way. */
 const MAX_ON_THE_WAY = 64;
@@ -18,6 +18,14 @@ interface OutgoingMessage {
   readonly body: RawBody;
   readonly properties: AMQPProperties;
   readonly delayMs: number;
+}
+
+/**
+ * Returns a queue's name in RabbitMQ. It is the user's, so that other programs can fill the queue. Only names
+ * that are reserved for dead letters, delays or the server get `~` for their dots.
+ */
+export function storedName(queue: string): string {
+  return /^(?:eddy|amq)\.|\.dead$/.test(queue) ? toWord(queue) : queue;
 }
 
 /** Returns the name of the queue that has the dead letters of another one. */
@@ -162,7 +170,7 @@ class Session {
       this.#longestDelayMs = delayMs;
     }
     // Each time, because others may have deleted the queue. A new one would not get its due jobs.
-    await this.channel.queueBind(queue, DUE_EXCHANGE, `#.${queue}`);
+    await this.channel.queueBind(queue, DUE_EXCHANGE, `#.${toWord(queue)}`);
   }
 
   /** Resolves when the message is in a queue. */

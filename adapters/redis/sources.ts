@@ -4,7 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import { isQueueName } from "../../src/broker.ts";
+import { isQueueName, QUEUE_NAME_HELP } from "../../src/broker.ts";
 import { oneOf, options } from "../kit/core.ts";
 import { sourcesByQueue, textThat } from "../kit/options.ts";
 
@@ -23,7 +23,7 @@ export type RedisSources = Readonly<Record<string, RedisSource>>;
 
 export const SOURCES_SCHEMA: v.GenericSchema<object, RedisSources> = sourcesByQueue(
   (sources) => typeof sources === "object",
-  textThat(isQueueName, "a queue's name: 1 to 100 of A-Z a-z 0-9 _ -"),
+  textThat(isQueueName, `a queue's name: ${QUEUE_NAME_HELP}`),
   options({
     list: textThat((key) => key !== "", "the key of a list"),
     format: v.optional(oneOf(["utopia"])),

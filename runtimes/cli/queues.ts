@@ -5,7 +5,7 @@
  */
 
 import { existsSync } from "node:fs";
-import { type Broker, type BrokerQueue, isQueueName } from "../../src/broker.ts";
+import { type Broker, type BrokerQueue, isQueueName, QUEUE_NAME_HELP } from "../../src/broker.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
 import { defaultSettings, offered, PARTITION_QUEUE } from "../../src/internal.ts";
 import { type QueueDefinition, queue, type WorkerDefinition } from "../../src/mod.ts";
@@ -156,9 +156,7 @@ export function defineQueue(
         : `${found} has no queue${shown} (pass --any-queue to ignore this file). ${hint}`,
     );
   }
-  if (!isQueueName(name)) {
-    throw new UsageError('Invalid QUEUE: expected 1 to 100 characters of A-Z, a-z, 0-9, "_" and "-"');
-  }
+  if (!isQueueName(name)) throw new UsageError(`Invalid QUEUE: expected ${QUEUE_NAME_HELP}`);
   return queue(name, { codec });
 }
 

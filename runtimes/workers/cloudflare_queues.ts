@@ -53,7 +53,7 @@ const BINDINGS = v.record(
  */
 export class CloudflareQueues implements Broker {
   readonly name = CLOUDFLARE_QUEUES;
-  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["delay"]);
+  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["delay", "dottedNames"]);
   readonly #bindings: Readonly<Record<string, QueueBinding>>;
   readonly #retention: Retention;
   #requests = 0;

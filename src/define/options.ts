@@ -6,7 +6,7 @@
  */
 
 import * as v from "valibot";
-import { type Broker, type BrokerLimits, type QueueRules, type QueueSettings, supports } from "../broker.ts";
+import { type Broker, type BrokerLimits, type QueueRules, type QueueSettings, supports, takesName } from "../broker.ts";
 import type { LogSink } from "../log.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../loop/lease_times.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
@@ -387,6 +387,8 @@ export function assertBrokerCan(
     const why = `${broker} cannot enqueue a job together with a dead letter. Leave it out`;
     throw invalid("onFailure", options.onFailure.name, purpose, why);
   }
+  if (options.onFailure !== undefined && !takesName(store, options.onFailure.name))
+    throw invalid("onFailure", options.onFailure.name, purpose, `${broker} takes no "." or ":" in names`);
   const { rules = {} } = options.settings;
   const needsLimits = rules.running !== undefined || rules.rate !== undefined;
   if (needsLimits && !supports(store, "rate")) {

@@ -5,7 +5,7 @@
  */
 
 import * as v from "valibot";
-import { isQueueName, type QueueSettings } from "../broker.ts";
+import { isQueueName, QUEUE_NAME_HELP, type QueueSettings } from "../broker.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import {
   callable,
@@ -155,10 +155,7 @@ export function queueHandler(parts: HandlerParts): QueueHandler {
   return Object.freeze(handler as QueueHandler);
 }
 
-const NAME = v.custom<string>(
-  (name) => typeof name === "string" && isQueueName(name),
-  '1 to 100 of A-Z, a-z, 0-9, "_" and "-"',
-);
+const NAME = v.custom<string>((name) => isQueueName(name as string), QUEUE_NAME_HELP);
 const STANDARD_SCHEMA = v.custom<StandardSchema>(
   (schema) => v.is(having("validate", ""), (schema as Partial<StandardSchema> | null)?.["~standard"]),
   "a Standard Schema, such as one of valibot, zod or arktype",
@@ -183,7 +180,7 @@ const BATCH = v.object(
  * const emails = queue("emails", { body: v.object({ to: v.string() }) });
  * ```
  *
- * @param name 1 to 100 of `A-Z a-z 0-9 _ -`.
+ * @param name 1 to 100 of `A-Z a-z 0-9 _ - . :`, with no `.` or `:` first.
  * @throws {InvalidOptionError} when the name or an option cannot be used.
  */
 export function queue<Body = unknown, Input = Body>(

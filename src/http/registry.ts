@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, isQueueName, type QueueRules } from "../broker.ts";
+import { type Broker, type BrokerQueue, isQueueName, QUEUE_NAME_HELP, type QueueRules } from "../broker.ts";
 import {
   allQueueNames,
   assertHasWorkflows,
@@ -66,8 +66,7 @@ export class QueueRegistry {
       throw new Refusal(404, "unknown-queue", message, { queues: this.names });
     }
     if (isQueueName(name)) return queue(name);
-    const message = 'The queue\'s name is invalid: expected 1 to 100 of A-Z, a-z, 0-9, "_" and "-"';
-    throw new Refusal(404, "unknown-queue", message);
+    throw new Refusal(404, "unknown-queue", `The queue's name is invalid: expected ${QUEUE_NAME_HELP}`);
   }
 
   /** Returns the definition of a queue to read or change: the worker's, or one that only the broker knows. */

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { isPlainQueueName } from "../names.ts";
 import type { RecordMethods } from "./records.ts";
 
 /**
@@ -46,6 +47,8 @@ import type { RecordMethods } from "./records.ts";
  * - `limits`: the rules `running` and `rate` work, and a queue can be paused for a time.
  * - `rate`: like `limits`, but without `running`. An adapter with `limits` need not list it.
  * - `keys`: {@linkcode NewJob.key} and the rules in `perKey` work.
+ * - `dottedNames`: queues whose names have `.` or `:` work, and share nothing with other queues. Without
+ *   it, the adapter gets no such name.
  * - `peek`, `clear`, `redrive`, `pause`: deprecated. Check whether the queue has the method.
  */
 export type Capability =
@@ -79,6 +82,7 @@ export type Capability =
   | "limits"
   | "rate"
   | "keys"
+  | "dottedNames"
   | "peek"
   | "clear"
   | "redrive"
@@ -87,6 +91,11 @@ export type Capability =
 /** True if a broker has a capability, or a wider one that includes it. Needs no open queue. */
 export function supports(broker: { capabilities: ReadonlySet<Capability> }, needed: Capability): boolean {
   return broker.capabilities.has(needed) || (needed === "rate" && broker.capabilities.has("limits"));
+}
+
+/** True if a broker can have a queue with this name, which is valid. */
+export function takesName(broker: { capabilities?: ReadonlySet<Capability> }, queue: string): boolean {
+  return isPlainQueueName(queue) || broker.capabilities?.has("dottedNames") === true;
 }
 
 type With<Queue, Methods> = Queue & Required<Pick<Queue, Methods & keyof Queue>>;

@@ -36,7 +36,7 @@ const CURSOR_HELP = "the cursor of an earlier page";
  * A place in the list of runs, or `QUEUE.SEARCH.TIME` in the backlogs. A search of dead letters notes when
  * the newest one died. A stop adds its own state.
  */
-const PLACE = "[\\da-z]{13,30}|[\\w-]+\\.\\d\\.\\d*";
+const PLACE = "[\\da-z]{13,30}|[\\w.:-]+\\.\\d\\.\\d*";
 export const BULK_CURSOR = v.optional(
   v.pipe(
     v.string(CURSOR_HELP),
@@ -105,7 +105,7 @@ async function searchPage(search: Search, page: PageRequest): Promise<BulkPage> 
   );
   const cursorAt = (index: number, step = 0, diedBy = 0): Pick<BulkPage, "cursor"> =>
     searched[index] ? { cursor: `${searched[index].queue.name}.${step}.${diedBy}` } : {};
-  const [name, ...numbers] = page.cursor?.split(".") ?? [];
+  const [, name, ...numbers] = /^(.+)\.(\d)\.(\d*)$/.exec(page.cursor ?? "") ?? [];
   const [step, noted = 0] = numbers.map(Number);
   if (page.cursor?.includes("~")) throw foreignCursor();
   if (step === undefined) {

@@ -39,6 +39,7 @@ const ANY_OPTION: ReadonlySet<Capability> = new Set([
   "delay",
   "priority",
   "commit",
+  "dottedNames",
 ]);
 
 /** Returns undefined for a job that has no journal. */

@@ -1,7 +1,7 @@
 import { rejects, same, that } from "../assert.ts";
-import { type ConformanceCase, shared } from "../case.ts";
+import { type ConformanceCase, type QueuePair, shared } from "../case.ts";
 import { REPEATED_ENQUEUE } from "../core.ts";
-import { ACK, drain, ids, idsOf, job, put, settle, take } from "../steps.ts";
+import { ACK, bytes, drain, ids, idsOf, job, put, settle, take, takeDue } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 
 /** Enqueuing: answers, copies of a request, dedupe, limits, and queues kept apart. */
@@ -224,7 +224,8 @@ export const enqueueCases: readonly ConformanceCase[] = [
     needs: [],
     async run({ broker }) {
       const settings = { leaseMs: 1000, requestTimeoutMs: 1000, dedupeWindowMs: 1000 };
-      for (const name of ["", "a b", "a:b", "a{b}", "ä", "a/b", "a.b", "x".repeat(101)]) {
+      const dotted = broker.capabilities.has("dottedNames") ? [] : ["a:b", "a.b"];
+      for (const name of ["", "a b", "a{b}", "ä", "a/b", "..", "a~b", "a+b", "x".repeat(101), ...dotted]) {
         let error: unknown;
         try {
           broker.queue(name, settings);
@@ -233,6 +234,34 @@ export const enqueueCases: readonly ConformanceCase[] = [
         }
         that(error instanceof RangeError, `${JSON.stringify(name)} is refused with a RangeError`);
       }
+    },
+  },
+  {
+    name: "names: queues with dots and colons share nothing with queues of similar names",
+    needs: ["dottedNames"],
+    async run({ broker, open, fresh, passShort }) {
+      const base = fresh("q");
+      const ends = ["", ".b", ":b", "_b", "-b", ".dead", ":dead", ".high", ".:".repeat(50)];
+      const names = [...ends.map((end) => (base + end).slice(0, 100)), `b.${base}`];
+      const pairs: QueuePair[] = [];
+      for (const name of names) pairs.push(await open({ name }));
+      const delayMs = broker.capabilities.has("delay") ? 1 : 0;
+      const dedupe = broker.capabilities.has("dedupe");
+      for (const { queue } of pairs) await put(queue, job("same", { body: queue.name, delayMs, dedupe }));
+      await passShort();
+      for (const [index, { other }] of pairs.entries()) {
+        const deliveries = await takeDue(other, 1);
+        const bodies = deliveries.map(({ body }) => new TextDecoder().decode(bytes(body)));
+        same([other.name, ...bodies], [names[index], names[index]], "the name and the jobs of a queue");
+        await settle(other, deliveries, { kind: "dead", error: other.name });
+      }
+      for (const { queue } of pairs) {
+        same(ids(await take(queue)), [], `the jobs that are left in ${queue.name}`);
+        const errors = (await queue.peek?.("dead", 10))?.map(({ error }) => error);
+        if (errors) same(errors, [queue.name], `the dead letters of ${queue.name}`);
+      }
+      const listed = (await broker.queues?.(10_000))?.filter((name) => names.includes(name));
+      if (listed) same(listed, names.sort(), "the listed queues");
     },
   },
 ];

@@ -22,7 +22,7 @@ end
 
 -- Notes a message to the job 'QUEUE|ID' from a job of q. A full database may drop an expendable one.
 local function send_message(kind, receiver, q, sender, value, is_expendable)
-  local queue, id = string.match(receiver, '^([%w_-]+)|([^|]+)')
+  local queue, id = string.match(receiver, '^([%w_.:-]+)|([^|]+)')
   if not queue then return end
   local text = kind .. '|' .. id .. '|' .. name_of(q) .. '|' .. sender .. '|' .. value
   table.insert(change.messages, {queue = queue, text = text, is_expendable = is_expendable})

@@ -16,6 +16,7 @@ import {
   type NewJob,
   type RawBody,
   supports,
+  takesName,
 } from "../../broker.ts";
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../../define/body.ts";
 import {
@@ -185,6 +186,8 @@ export function toNewJobs(
 ): NewJob[] {
   assertQueue(queue);
   const { name } = queue;
+  if (!takesName(broker, name))
+    throw notSupported(broker, `"." or ":" in the name of queue ${name}`, "Rename the queue");
   const hasWorkflow = isWorkflow(queue);
   if (!Array.isArray(jobs)) throw invalid("jobs", jobs, `for queue ${name}`, "expected a list of { body }");
   // Read once, so that jobs with the same date keep their order.

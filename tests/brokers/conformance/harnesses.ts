@@ -5,22 +5,22 @@
  * @module
  */
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { EngineUnderTest, Harness } from "../../../adapters/conformance/case.ts";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SqliteBroker, type SqlSource } from "../../../adapters/sqlite/mod.ts";
 import { NATS_LACKS } from "./nats_engine.ts";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 356,
-  sqlite: 370,
-  redis: 370,
-  postgres: 370,
-  nats: 253,
-  rabbitmq: 97,
+  memory: 357,
+  sqlite: 371,
+  redis: 371,
+  postgres: 371,
+  nats: 254,
+  rabbitmq: 98,
 } as const;
 
 /** The memory broker, with a clock that the suite moves. */

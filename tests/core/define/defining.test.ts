@@ -71,6 +71,7 @@ describe("defining a queue", () => {
     for (const [name, shown] of [
       ["", '""'],
       ["a b!", '"a b!"'],
+      ["..", '".."'],
       ["ä", "(1 characters)"],
       ['a"b', '"a\\"b"'],
       ["a\u001b[2Jb", "(6 characters)"],
@@ -80,7 +81,7 @@ describe("defining a queue", () => {
       [null, "null"],
     ] as const) {
       expect(refusal(name as never)).toBe(
-        `InvalidOptionError: Invalid name ${shown} for a queue: expected 1 to 100 of A-Z, a-z, 0-9, "_" and "-"`,
+        `InvalidOptionError: Invalid name ${shown} for a queue: expected 1 to 100 of A-Z, a-z, 0-9, "_", "-", "." and ":", with no "." or ":" first`,
       );
     }
   });
