@@ -32,6 +32,7 @@ export type MissedRuns = "skip" | "once" | "all";
 
 /** A schedule as that header holds it. Times are Unix milliseconds. */
 export interface StoredSchedule {
+  /** Encoded by `storedId`, because the ids of its jobs begin with it. */
   readonly name: string;
   /** The interval, such as `"5m"`. Either this or `cron` is set. */
   readonly every?: string | undefined;

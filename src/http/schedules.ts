@@ -8,6 +8,7 @@ import * as v from "valibot";
 import type { Broker } from "../broker.ts";
 import { JOB_OPTIONS, managing, scheduleEditor } from "../internal.ts";
 import type { Platform } from "../platform.ts";
+import { idFromSegment } from "../util/id_paths.ts";
 import { oneOf, options, whole } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
@@ -60,7 +61,7 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
 
   routes.post(`${path}/:name/set`, async (c) => {
     assertNoParameters(c);
-    const { queue, name } = c.req.param();
+    const [queue, name] = [c.req.param("queue"), idFromSegment(c.req.param("name"))];
     const definition = registry.define(queue);
     const json = await jsonOptionsOf(c.req.raw, SCHEDULE_OPTIONS);
     if ((json.cron === undefined) === (json.every === undefined))
@@ -75,7 +76,7 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
   for (const action of ["pause", "resume", "trigger", "remove"] as const) {
     routes.post(`${path}/:name/${action}`, async (c) => {
       assertNoParameters(c);
-      const { queue, name } = c.req.param();
+      const [queue, name] = [c.req.param("queue"), idFromSegment(c.req.param("name"))];
       // It enqueues a job.
       if (action === "trigger") registry.define(queue);
       const done = await (await open(queue))[action](name);

@@ -9,6 +9,7 @@ import { adoptAll } from "./adopt.ts";
 import {
   DECLARED_SCHEDULES,
   isForgotten,
+  nameInRecord,
   readScheduleEntry,
   removed,
   type ScheduleTemplate,
@@ -122,8 +123,7 @@ export class Declarations {
       if ((await this.#write(batch, { ...manifest, after: done })) === undefined) return undefined;
       this.#phase = "running";
       for (const { name, value } of batch.map(({ write }) => write))
-        if (value !== undefined && !templates.has(name))
-          this.#options.onRemoved(name.slice(DECLARED_SCHEDULES.after.length));
+        if (value !== undefined && !templates.has(name)) this.#options.onRemoved(nameInRecord(name));
     }
     return { ...manifest, after: end };
   }

@@ -5,18 +5,19 @@
  */
 
 import * as v from "valibot";
-import { isQueueName, type NewJob } from "../broker.ts";
+import type { NewJob } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
 import { LISTED_HEADER, withoutMark } from "../define/checked.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import type { MissedRuns, Pattern } from "../define/schedule.ts";
 import { assertQueue, checkAndEncode, type EnqueueTarget, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
+import { storedId } from "../names.ts";
 import { ignoreRejection } from "../util/async.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { hashOf } from "../util/hash.ts";
 import { expectedDuration, parseDuration } from "../util/parse_duration.ts";
 import { invalid, oneOf, options, validate, validateValue } from "../util/validate.ts";
-import type { ScheduleTemplate } from "./entry.ts";
+import { isScheduleName, MAX_NAME_LENGTH, type ScheduleTemplate } from "./entry.ts";
 import type { CronOptions, Schedule, ScheduleOptions } from "./options.ts";
 import { type Interval, timesOf, toInterval } from "./times.ts";
 
@@ -38,8 +39,8 @@ const TIME_ZONE = v.custom<string>(isTimeZone, 'the name of a time zone, such as
 const EVERY = options(FIELDS);
 const CRON = options({ ...FIELDS, timeZone: v.optional(TIME_ZONE, "UTC") });
 const NAME = v.custom<string>(
-  (name) => isQueueName(name as string),
-  '1 to 100 of A-Z, a-z, 0-9, "_" and "-"',
+  (name) => isScheduleName(name as string),
+  `a text of 1 to ${MAX_NAME_LENGTH} characters, without control characters. A space or | takes 3, and a letter outside ASCII 4`,
 );
 const DURATIONS = { expires: "expiresMs" };
 /** Any time will do: it is only used to check that an expression is ever due. */
@@ -187,7 +188,18 @@ export async function toTemplate(
   // A worker lists each run at its own time.
   const { [LISTED_HEADER]: _, ...headers } = example.headers;
   const skipsOverlap = overlap === "skip" || undefined;
-  const fixed = { name, every, cron, timeZone, missed, priority, key, skipsOverlap, start, end };
+  const fixed = {
+    name: storedId(name),
+    every,
+    cron,
+    timeZone,
+    missed,
+    priority,
+    key,
+    skipsOverlap,
+    start,
+    end,
+  };
   const version = hashOf(JSON.stringify([fixed, withoutMark(headers)]), toBytes(example.body));
   return { ...fixed, version, headers, body: example.body };
 }

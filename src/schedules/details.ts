@@ -1,8 +1,10 @@
 import type { StoredSchedule } from "../define/schedule.ts";
+import { shownId } from "../names.ts";
 
 /** A schedule as it is in its queue. Times are Unix milliseconds. */
 export interface ScheduleDetails
-  extends Pick<StoredSchedule, "name" | "every" | "cron" | "timeZone" | "start" | "end" | "missed"> {
+  extends Pick<StoredSchedule, "every" | "cron" | "timeZone" | "start" | "end" | "missed"> {
+  readonly name: string;
   /** Set if it leaves out a run while the last one is unfinished. */
   readonly overlap?: "skip";
   readonly paused: boolean;
@@ -25,7 +27,8 @@ export function scheduleDetailsOf(
   declared: boolean,
   inCode: ReadonlySet<string> | undefined,
 ): ScheduleDetails {
-  const { name, every, cron, timeZone, start, end, missed, at, last, isPaused = false, isResumed } = schedule;
+  const name = shownId(schedule.name);
+  const { every, cron, timeZone, start, end, missed, at, last, isPaused = false, isResumed } = schedule;
   return {
     name,
     every,

@@ -4,19 +4,14 @@
  *
  * @module
  */
-import {
-  type Broker,
-  type BrokerQueue,
-  isQueueName,
-  MAIN_RECORD,
-  offers,
-  type QueueRecord,
-} from "../broker.ts";
+import { type Broker, type BrokerQueue, MAIN_RECORD, offers, type QueueRecord } from "../broker.ts";
 import { JobScheduleEditor } from "../compat/schedules_as_jobs/editor.ts";
+import { storedId } from "../names.ts";
 import { readUpgraded } from "./adopt.ts";
 import { type ScheduleDetails, scheduleDetailsOf } from "./details.ts";
 import {
   deleted,
+  isScheduleName,
   readScheduleEntry,
   recordName,
   type ScheduleEntry,
@@ -133,8 +128,8 @@ class ScheduleEditor {
   async #named(name: string): Promise<{ main?: QueueRecord; records: readonly QueueRecord[] }> {
     if (!offers(this.#store.queue, "jobIndex") && (await this.#store.named([MAIN_RECORD])).size === 0)
       return { records: [] };
-    const names = isQueueName(name)
-      ? [true, false].map((isDeclared) => recordName({ name, isDeclared }))
+    const names = isScheduleName(name)
+      ? [true, false].map((isDeclared) => recordName({ name: storedId(name), isDeclared }))
       : [];
     const { main, records } = await readUpgraded(this.#store, names);
     return { main, records: records.filter((record) => !readScheduleEntry(record).isRemoved) };

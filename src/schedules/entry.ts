@@ -6,6 +6,7 @@
 import type { NewJob, QueueRecord, RawBody } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
 import { type Pattern, SCHEDULE_HEADER, type StoredSchedule } from "../define/schedule.ts";
+import { isJobId, storedId } from "../names.ts";
 import { fromBase64, toBase64 } from "../util/base64.ts";
 
 /** The part of a schedule that its author chooses. */
@@ -41,8 +42,22 @@ export const ALL_SCHEDULES = { after: "schedule:", before: "schedule;" } as cons
 /** How long a schedule is remembered after it was removed from the code, in milliseconds. */
 const REMEMBERED_MS = 30 * 86_400_000;
 
+/** The most characters of a stored name. Ids and the names of records have 200, and add up to 28 to it. */
+export const MAX_NAME_LENGTH = 170;
+
+/** True if a text can be a schedule's name, as a user gives it. */
+export function isScheduleName(name: string): boolean {
+  const stored = storedId(name);
+  return isJobId(stored) && stored.length <= MAX_NAME_LENGTH;
+}
+
 export function recordName({ name, isDeclared }: Pick<ScheduleEntry, "name" | "isDeclared">): string {
   return `schedule:${isDeclared ? "code" : "set"}:${name}`;
+}
+
+/** The reverse of {@linkcode recordName}. */
+export function nameInRecord(record: string): string {
+  return record.replace(/^schedule:\w+:/, "");
 }
 
 export function toValue({ body, ...head }: ScheduleEntry): string {

@@ -7,6 +7,7 @@
  */
 import type { Delivery, RecordQueue, RecordSummary, Verdict } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost } from "../define/schedule.ts";
+import { shownId } from "../names.ts";
 import type { CancelTimer } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
 import { RecordKeeper } from "../worker/record_keeper.ts";
@@ -115,7 +116,8 @@ export class Keeper extends RecordKeeper {
     for (const { settle } of this.#claimedJobs.splice(0)) settle(RETRY_SCHEDULE_LATER);
   }
 
-  readonly #log: ScheduleLog = (level, message, schedule, error) => {
+  readonly #log: ScheduleLog = (level, message, name, error) => {
+    const schedule = shownId(name);
     const { name: queue } = this.#store.queue;
     ignoreRejection(this.context.log?.(level, message, { queue, schedule }));
     if (error)

@@ -6,6 +6,7 @@
  */
 import type { Broker, BrokerQueue, QueueRecord } from "../broker.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
+import { shownId } from "../names.ts";
 import { readUpgraded } from "./adopt.ts";
 import {
   deleted,
@@ -28,7 +29,7 @@ export async function hasSchedules(store: ScheduleStore): Promise<boolean> {
 export async function assertMovable(from: ScheduleStore, to: Broker, target: BrokerQueue): Promise<void> {
   for await (const page of from.pages()) {
     for (const entry of page.map(readScheduleEntry).filter(isPresent)) {
-      if (entry.key !== undefined) mustSupport(to, "keys", "key", `for schedule ${entry.name}`);
+      if (entry.key !== undefined) mustSupport(to, "keys", "key", `for schedule ${shownId(entry.name)}`);
       assertRunnable(target, entry);
     }
   }

@@ -8,7 +8,7 @@ import { MAIN_RECORD, type QueueRecord, type RecordPage } from "../broker.ts";
 import { describeThrown } from "../errors.ts";
 import { isOfRuns } from "../workflow/sweep.ts";
 import { advance } from "./advance.ts";
-import { readScheduleEntry, type ScheduleEntry, toDueJob } from "./entry.ts";
+import { nameInRecord, readScheduleEntry, type ScheduleEntry, toDueJob } from "./entry.ts";
 import { MAX_LENGTH, type ScheduleChange, type ScheduleStore } from "./store.ts";
 
 /** When to try a schedule again that this worker cannot read, in milliseconds. */
@@ -66,7 +66,7 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog): Ti
     return { ...tick, overlap: { id: toDueJob(entry, last).id, skipped: { ...next, last } } };
   } catch (error) {
     // Another worker may be able to, for example one that knows its time zone.
-    log("error", `The schedule cannot be carried out: ${describeThrown(error)}`, name, error);
+    log("error", `The schedule cannot be carried out: ${describeThrown(error)}`, nameInRecord(name), error);
     return {
       write: { name, ifVersion: version, version: store.platform.randomId(), value, dueInMs: UNREADABLE_MS },
     };

@@ -7,6 +7,7 @@
 import type { Broker, BrokerQueue, JobState, NewJob, PeekedJob } from "../../broker.ts";
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../../define/schedule.ts";
 import { notSupported } from "../../errors.ts";
+import { storedId } from "../../names.ts";
 import { supports } from "../../port/capabilities.ts";
 import { type ScheduleDetails, scheduleDetailsOf } from "../../schedules/details.ts";
 import { toDueJob } from "../../schedules/entry.ts";
@@ -137,7 +138,7 @@ export class JobScheduleEditor {
 
   /** Returns all versions of a schedule, without their bodies. */
   async #named(name: string): Promise<Found[]> {
-    return (await findAll(this.#queue)).filter(({ schedule }) => schedule.name === name);
+    return (await findAll(this.#queue)).filter(({ schedule }) => schedule.name === storedId(name));
   }
 
   async #withBodies(found: readonly Found[]): Promise<Found[]> {

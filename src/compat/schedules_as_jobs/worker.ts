@@ -16,6 +16,7 @@ import {
   type WorkerSchedules,
 } from "../../define/schedule.ts";
 import { NotSupportedError } from "../../errors.ts";
+import { shownId } from "../../names.ts";
 import { advance } from "../../schedules/advance.ts";
 import { type ScheduleTemplate, toDueJob } from "../../schedules/entry.ts";
 import { timesOf } from "../../schedules/times.ts";
@@ -41,8 +42,12 @@ export function toStoredJob(template: ScheduleTemplate, now: number, declaredAt?
   const { name, version } = stored;
   const option = skipsOverlap ? "overlap" : (stored.start ?? stored.end) !== undefined && "start or end";
   if (option)
-    throw new NotSupportedError(`The option ${option} of schedule ${name} needs a broker with records`);
-  const id = declaredAt === undefined ? `schedule:${name}` : `schedule:${name}:${version}`;
+    throw new NotSupportedError(
+      `The option ${option} of schedule ${shownId(name)} needs a broker with records`,
+    );
+  // The last colon keeps a name with colons apart from another name with its version.
+  const end = declaredAt === undefined ? "" : version;
+  const id = end !== "" || name.includes(":") ? `schedule:${name}:${end}` : `schedule:${name}`;
   return toScheduleJob(
     { id, body, headers },
     { ...stored, declaredAt, at: timesOf(stored).next(now) },
@@ -98,7 +103,7 @@ function take(delivery: Delivery, { queue, context, isOld, startedAt }: Taking):
   let schedule = readSchedule(delivery.headers) as StoredSchedule;
   const now = context.platform.wallNow();
   const log = (message: string) =>
-    ignoreRejection(context.log?.("info", message, { queue: queue.name, schedule: schedule.name }));
+    ignoreRejection(context.log?.("info", message, { queue: queue.name, schedule: shownId(schedule.name) }));
   if (isOld(delivery.id, schedule)) {
     if (schedule.endsAt === undefined) log("The schedule ends, because the worker no longer declares it");
     const { endsAt = now + ENDING_MS } = schedule;

@@ -20,6 +20,7 @@ import type {
 } from "../../mod.ts";
 import type { Schedule, ScheduleDetails } from "../../schedules/mod.ts";
 import type { Duration } from "../../util/duration.ts";
+import { idToSegment } from "../../util/id_paths.ts";
 
 type AnyQueue = string | Pick<QueueRef, "name">;
 
@@ -56,7 +57,7 @@ export function queueClient(ask: Ask, pathOf: (queue: AnyQueue) => string): Queu
   const edit = (queue: AnyQueue, name: string, action: string, body = {}): Promise<string | undefined> =>
     field<string>(
       queue,
-      `schedules/${encodeURIComponent(name)}/${action}`,
+      `schedules/${idToSegment(name)}/${action}`,
       action === "trigger" ? "id" : "schedule",
       body,
     ).catch((error) => (error.code === "unknown-schedule" ? undefined : Promise.reject(error)));

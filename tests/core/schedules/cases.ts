@@ -5,7 +5,8 @@
  * @module
  */
 import { same } from "../../../adapters/conformance/assert.ts";
-import { defineWorker, drain } from "../../../src/mod.ts";
+import { defineWorker, drain, storedId } from "../../../src/mod.ts";
+import { toTemplate } from "../../../src/schedules/declare.ts";
 import { cron, every, type Schedule, schedules } from "../../../src/schedules/mod.ts";
 import { HOUR, MINUTE, type ScheduleCase } from "./station.ts";
 
@@ -30,6 +31,27 @@ export const scheduleCases: readonly ScheduleCase[] = [
       });
       const { jobs, acked } = await drain(worker, { broker: station.broker, platform: station.platform });
       same([jobs, acked], [1, 1], "the jobs and acks of a drain");
+    },
+  },
+  {
+    name: "any id names a schedule, and no two names share a job",
+    async run(station) {
+      const { work, schedules } = station;
+      const declared = ["north", "Zoë M", storedId("Zoë M"), "x".repeat(170)];
+      const own = declared.map((name) => every(name, "1m", work, {}));
+      // A schedule that is stored as a job has its version in its id.
+      const { version } = await toTemplate(station, own[0] as Schedule);
+      const others = ["ada@example.com", "north:42", `north:${version}`, "名".repeat(40)];
+      await station.drain(own);
+      for (const name of others) await schedules.set(every(name, "1m", work, {}));
+      const all = [...declared, ...others].sort();
+      same((await schedules.list(work)).map(({ name }) => name).sort(), all, "the names");
+      const idsOf = (names: string[], time: string) => names.map((name) => `${name}@${time}`).sort();
+      same((await station.drains(1, MINUTE, own)).sort(), idsOf(all, "12:01"), "the jobs");
+      same(await schedules.pause(work, "Zoë M"), true, "the pause");
+      same(await schedules.pause(work, "x".repeat(200)), false, "the pause with a name that is too long");
+      const active = all.filter((name) => name !== "Zoë M");
+      same((await station.drains(1, MINUTE, own)).sort(), idsOf(active, "12:02"), "the jobs after it");
     },
   },
   {

@@ -10,7 +10,10 @@ const work = queue<unknown>("work");
 
 test("what cannot work is refused with the reason", () => {
   const wrong: readonly [() => unknown, string][] = [
-    [() => every("a b", "5m", work, {}), 'Invalid name "a b" for a schedule: expected 1 to 100 of'],
+    [() => every("", "5m", work, {}), 'Invalid name "" for a schedule: expected a text of 1 to 170'],
+    [() => every("a\nb", "5m", work, {}), "without control characters"],
+    [() => every("a".repeat(171), "5m", work, {}), "expected a text of 1 to 170 characters"],
+    [() => cron("名".repeat(42), "* * * * *", work, {}), "a letter outside ASCII 4"],
     [
       () => every("a", "5 months", work, {}),
       'Invalid interval "5 months" for schedule a: expected a number and a unit',
