@@ -78,7 +78,9 @@ export function checkedQueue(
 ): BrokerQueue {
   checkQueue(name, settings);
   if (!takesName(broker, name))
-    throw new RangeError(`Cannot open the queue ${name}: the ${broker.name} broker takes no "." or ":" in names`);
+    throw new RangeError(
+      `Cannot open the queue ${name}: the ${broker.name} broker takes no "." or ":" in names`,
+    );
   const queue = makeQueue();
   let isOpen = false;
 

@@ -26,7 +26,12 @@ const OPTIONS = options({
 
 export class BaseRabbitMqBroker implements Broker {
   readonly name = "rabbitmq";
-  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["waits", "delay", "abandon", "dottedNames"]);
+  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>([
+    "waits",
+    "delay",
+    "abandon",
+    "dottedNames",
+  ]);
   readonly requests = 0;
   /** For claims and acks. If the server lacks memory or disk space, it reads nothing from `#publishing`. */
   readonly #connection: RabbitMqConnection;

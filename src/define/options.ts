@@ -6,7 +6,14 @@
  */
 
 import * as v from "valibot";
-import { type Broker, type BrokerLimits, type QueueRules, type QueueSettings, supports, takesName } from "../broker.ts";
+import {
+  type Broker,
+  type BrokerLimits,
+  type QueueRules,
+  type QueueSettings,
+  supports,
+  takesName,
+} from "../broker.ts";
 import type { LogSink } from "../log.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../loop/lease_times.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";

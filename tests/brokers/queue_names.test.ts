@@ -7,6 +7,7 @@ import "../support/nats_library.ts";
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { claim, counts, job, put, settle } from "../../adapters/conformance/steps.ts";
+import * as kit from "../../adapters/kit/mod.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import {
@@ -18,9 +19,10 @@ import {
   returnedTail,
 } from "../../adapters/nats/names.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
+import { JsonFile, JsonFileBroker } from "../../examples/json_file_broker.ts";
 import { DurableObjectBroker } from "../../runtimes/workers/object_broker.ts";
 import { type Broker, type BrokerQueue, isQueueName } from "../../src/broker.ts";
-import { queue } from "../../src/mod.ts";
+import { defineWorker, drain, type FailedJob, Producer, queue } from "../../src/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { expectClean, text, tried } from "../support/hostile.ts";
 import { Scratch } from "../support/sqlite_scratch.ts";
@@ -31,18 +33,21 @@ const SETTINGS = { leaseMs: 30_000, requestTimeoutMs: 5_000, dedupeWindowMs: 60_
 
 const plain = fc.oneof(
   fc.stringMatching(/^[A-Za-z0-9_-]{1,12}$/),
-  fc.stringMatching(/^[A-Za-z0-9_-]{100}$/),
+  fc.stringMatching(/^[a_][a_.:-]{0,3}$/),
+  fc.stringMatching(/^a[A-Za-z0-9_.:-]{99}$/),
   fc.constantFrom("__proto__", "constructor", "toString", "hasOwnProperty", "valueOf", "-", "_", "0", "-1"),
   fc.constantFrom("queue", "ready", "wake", "dead", "inbox", "jobs", "state", "later", "returned", "news"),
   fc.constantFrom("a_JOBS_b", "JOBS_a", "EDDY_DEAD_a", "con", "nul", "null", "undefined", "NaN"),
 );
 /** Two different names, which are often similar. */
 const pair = fc
-  .tuple(plain, plain, fc.constantFrom("other", "case", "longer", "prefix"))
+  .tuple(plain, plain, fc.constantFrom("other", "case", "longer", "prefix", "dot", "colon"))
   .map(([a, b, how]): [string, string] => {
     if (how === "case") return [a, a === a.toLowerCase() ? a.toUpperCase() : a.toLowerCase()];
     if (how === "longer") return [a, `${a}_`.slice(0, 100)];
     if (how === "prefix") return [a, `${a}-${b}`.slice(0, 100)];
+    if (how === "dot") return [a, `${a}.${b}`.slice(0, 100)];
+    if (how === "colon") return [a, `${a}:${b}`.slice(0, 100)];
     return [a, b];
   })
   .filter(([a, b]) => a !== b && isQueueName(a) && isQueueName(b));
@@ -50,8 +55,22 @@ const pair = fc
 const invalid = fc
   .oneof(
     text,
-    fc.constantFrom("", " ", "a b", "a.b", "a*", ">", "a/b", "a\\b", "{a}", "a:b", "a\n", "\na", "a\u0000"),
-    fc.constantFrom("ä", "а", "a\u0301", "q".repeat(101), "%61", "a|b", "a'b", 'a"b', "a;b", "..", "."),
+    fc.constantFrom("", " ", "a b", ".a", "a*", ">", "a/b", "a\\b", "{a}", ":a", "a\n", "\na", "a\u0000"),
+    fc.constantFrom(
+      "ä",
+      "а",
+      "a\u0301",
+      "q".repeat(101),
+      "%61",
+      "a|b",
+      "a'b",
+      'a"b',
+      "a;b",
+      "..",
+      ".",
+      "a~b",
+      "a+b",
+    ),
     plain.map((name) => `${name}\n`),
   )
   .filter((name) => !isQueueName(name));
@@ -120,7 +139,7 @@ describe("two queues", () => {
     const reply = await redis.server.command("KEYS", "*");
     const keys = (reply as string[]).filter((key) => key.startsWith("eddy:"));
     expect(keys.length).toBeGreaterThan(50);
-    for (const key of keys) expect(key).toMatch(/^eddy:\{[A-Za-z0-9_-]{1,100}\}:[a-z0-2:]+/);
+    for (const key of keys) expect(key).toMatch(/^eddy:\{[A-Za-z0-9_.:-]{1,100}\}:[a-z0-2:]+/);
   });
 
   test("share no NATS stream or subject, and are not notified of each other's jobs", () => {
@@ -129,14 +148,14 @@ describe("two queues", () => {
         const [ours, theirs] = [queueNamesOf(prefix, a), queueNamesOf(prefix, b)];
         const streams = [ours.jobs, ours.dead, theirs.jobs, theirs.dead];
         expect(new Set(streams).size).toBe(4);
-        for (const stream of streams) expect(stream).toMatch(/^[A-Za-z0-9_-]+$/);
+        for (const stream of streams) expect(stream).toMatch(/^[A-Za-z0-9_~+-]{1,255}$/);
         const tails = [levelTail(0), levelTail(1), levelTail(2), returnedTail(0), PAUSED_TAIL, CLOCK_TAIL];
         const subjects = [...tails, laterTail(1_700_000_000_000, 1, "u")].map(
           (tail) => theirs.subject + tail,
         );
         subjects.push(theirs.deadSubject, `${theirs.news}.high`);
         for (const subject of subjects) {
-          expect(subject).toMatch(/^[a-z0-9_-]+(\.[A-Za-z0-9_-]+)+$/);
+          expect(subject).toMatch(/^[a-z0-9_-]+(\.[A-Za-z0-9_~+-]+)+$/);
           for (const heard of [ours.subject, ours.deadSubject, ours.news]) {
             expect(subject === heard || subject.startsWith(`${heard}.`)).toBe(false);
           }
@@ -157,6 +176,31 @@ describe("two queues", () => {
   });
 });
 
+describe("an adapter without the capability dottedNames", () => {
+  test("gets no such name through the kit", () => {
+    const broker = new JsonFileBroker(new JsonFile("never-written.json"));
+    for (const name of ["a.b", "a:b"]) {
+      expect(() => broker.queue(name, SETTINGS)).toThrow('the json-file broker takes no "." or ":" in names');
+      expect(kit.isQueueName(name)).toBe(false);
+    }
+    expect(kit.isQueueName("a_b")).toBe(true);
+  });
+
+  test("gets none with a verdict", async () => {
+    const broker = new MemoryBroker({ now: () => platform.now() });
+    Object.assign(broker, { capabilities: broker.capabilities.difference(new Set(["dottedNames"])) });
+    const [deps, alerts] = [{ broker, platform }, queue<FailedJob>("a:b")];
+    const work = queue("a").handle((job) => job.enqueue(queue("a.b"), 1));
+    await new Producer(deps).enqueue(work, 1);
+    await drain(defineWorker({ queues: [work], log: () => {} }), deps);
+    const opened = broker.queue("a", SETTINGS);
+    await opened.open();
+    expect((await opened.peek?.("dead", 1))?.[0]?.error).toContain('"." or ":" in the name of queue a.b');
+    const reporting = defineWorker({ queues: [queue("b").handle(() => {}, { onFailure: alerts })] });
+    await expect(drain(reporting, deps)).rejects.toThrow('Invalid onFailure "a:b" for queue b');
+  });
+});
+
 describe("an invalid name", () => {
   const scratch = new Scratch();
   afterAll(() => scratch.remove());
@@ -171,7 +215,7 @@ describe("an invalid name", () => {
     fc.assert(
       fc.property(invalid, (name) => {
         expect(() => queue(name)).toThrow(
-          /^(Invalid name .+|Missing name) for a queue: expected 1 to 100 of A-Z, a-z, 0-9, "_" and "-"$/,
+          /^(Invalid name .+|Missing name) for a queue: expected 1 to 100 of A-Z, a-z, 0-9, "_", .* first$/,
         );
         for (const broker of brokers) {
           let thrown: unknown;

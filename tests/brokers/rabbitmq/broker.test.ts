@@ -73,6 +73,17 @@ async function claimUntil(queue: BrokerQueue): Promise<void> {
 describe("healthy jobs", () => testHealthyJobs(() => server.connect()));
 
 describe("with other programs", () => {
+  test.each([
+    ["shop.orders:new", "shop.orders:new"],
+    ["shop.dead", "shop~dead"],
+    ["eddy.due.lost", "eddy~due~lost"],
+    ["amq.jobs", "amq~jobs"],
+  ])("the queue %s gets the messages for %s", async (name, stored) => {
+    const queue = await opened(name);
+    await channel.basicPublish("", stored, "{}", { messageId: "theirs" });
+    expect(ids(await take(queue))).toEqual(["theirs"]);
+  });
+
   test("a plain message is a job, and keeps its properties through a retry", async () => {
     await channel.queueDeclare("plain", {}, { "x-max-priority": 5 });
     const headers = { Trace: "t-1", count: 3_000_000_000n, ratio: 6e9 + 0.5, isNew: true, CC: ["elsewhere"] };

@@ -10,6 +10,7 @@ import { every, schedules } from "../../../src/schedules/mod.ts";
 import { GROUP_SCENARIOS } from "./groups.ts";
 import { KEY_SCENARIOS } from "./keys.ts";
 import { LOOKUP_SCENARIOS } from "./lookups.ts";
+import { DOTTED_NAMES } from "./names.ts";
 import type { App, Scenario } from "./scenario.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
 import { LARGE_SCENARIOS, WORKFLOW_SCENARIOS } from "./workflows.ts";
@@ -402,6 +403,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
     expected: { recorded: [0, 1_000] },
   },
+  DOTTED_NAMES,
 ];
 
 export const ALL_SCENARIOS: readonly Scenario[] = [...SCENARIOS, ...LARGE_SCENARIOS];

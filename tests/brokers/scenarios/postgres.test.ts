@@ -2,6 +2,7 @@ import { afterAll, beforeAll } from "bun:test";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
 import { shareOf } from "../../support/share.ts";
 import { KEY_SCENARIOS } from "./keys.ts";
+import { DOTTED_NAMES } from "./names.ts";
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
@@ -14,7 +15,11 @@ beforeAll(async () => {
 afterAll(() => engine?.stop());
 
 for (const [turn, mode] of MODES.entries()) {
-  const scenarios = shareOf([...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], turn, MODES.length);
+  const scenarios = shareOf(
+    [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS, DOTTED_NAMES],
+    turn,
+    MODES.length,
+  );
   testScenarios("Postgres", mode, scenarios, async () => {
     const sql = engine.client(1);
     await sql`drop schema if exists eddy cascade`;

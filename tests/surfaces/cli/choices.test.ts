@@ -70,6 +70,15 @@ describe("the broker", () => {
       },
     } as BrokerSpec,
   ]);
+  choices.push([
+    "Redis with lists for queues that have dots and colons",
+    "https://up.example?source=a.b:c:d&source={a:b}:{eddy}:e",
+    UPSTASH,
+    {
+      ...redis("https://up.example", "up"),
+      sources: { "a.b": { list: "c:d" }, "a:b": { list: "{eddy}:e" } },
+    } as BrokerSpec,
+  ]);
   const database = "postgres://ada:secret@db.example/app";
   choices.push(["Postgres", database, {}, { kind: "postgres", url: database }]);
   const nats = (login: NatsLogin): BrokerSpec => ({
