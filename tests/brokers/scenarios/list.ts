@@ -6,11 +6,10 @@
 
 import * as v from "valibot";
 import { jobFor, PermanentError, queue } from "../../../src/mod.ts";
-import { every, schedules } from "../../../src/schedules/mod.ts";
 import { GROUP_SCENARIOS } from "./groups.ts";
 import { KEY_SCENARIOS } from "./keys.ts";
 import { LOOKUP_SCENARIOS } from "./lookups.ts";
-import { DOTTED_NAMES } from "./names.ts";
+import { NAME_SCENARIOS } from "./names.ts";
 import type { App, Scenario } from "./scenario.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
 import { LARGE_SCENARIOS, WORKFLOW_SCENARIOS } from "./workflows.ts";
@@ -385,25 +384,7 @@ export const SCENARIOS: readonly Scenario[] = [
       dead: [{ attempts: 1, error: "a bot" }],
     },
   },
-  {
-    name: "a schedule enqueues one job for each of its times",
-    app: ({ record }) => {
-      const feeds = queue("feeds");
-      let firstAt: number | undefined;
-      const handler = feeds.handle((job) => {
-        const dueAt = Date.parse(job.id.replace("refresh@", ""));
-        firstAt ??= dueAt;
-        if (dueAt - firstAt <= 1_000) record(dueAt - firstAt);
-      });
-      return {
-        queues: [handler],
-        schedules: schedules(every("refresh", "1s", feeds, null, { missed: "all" })),
-        start: async () => {},
-      };
-    },
-    expected: { recorded: [0, 1_000] },
-  },
-  DOTTED_NAMES,
+  ...NAME_SCENARIOS,
 ];
 
 export const ALL_SCENARIOS: readonly Scenario[] = [...SCENARIOS, ...LARGE_SCENARIOS];

@@ -2,7 +2,7 @@ import { afterAll, beforeAll } from "bun:test";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
 import { shareOf } from "../../support/share.ts";
 import { KEY_SCENARIOS } from "./keys.ts";
-import { DOTTED_NAMES } from "./names.ts";
+import { NAME_SCENARIOS } from "./names.ts";
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
@@ -16,7 +16,7 @@ afterAll(() => engine?.stop());
 
 for (const [turn, mode] of MODES.entries()) {
   const scenarios = shareOf(
-    [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS, DOTTED_NAMES],
+    [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS, ...NAME_SCENARIOS],
     turn,
     MODES.length,
   );

@@ -3,7 +3,7 @@ import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts
 import { shareOf } from "../../support/share.ts";
 import { testInWorkerd } from "./in_workerd.ts";
 import { KEY_SCENARIOS } from "./keys.ts";
-import { DOTTED_NAMES } from "./names.ts";
+import { NAME_SCENARIOS } from "./names.ts";
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
@@ -22,7 +22,7 @@ for (const [turn, mode] of MODES.entries()) {
     return engine.connect();
   });
 }
-testInWorkerd("cron drains", [...KEY_SCENARIOS, ...WORKFLOW_SCENARIOS, DOTTED_NAMES], async () => {
+testInWorkerd("cron drains", [...KEY_SCENARIOS, ...WORKFLOW_SCENARIOS, ...NAME_SCENARIOS], async () => {
   await engine.server.command("FLUSHALL");
   return engine;
 });
