@@ -122,7 +122,8 @@ function placeFor(
 export function originalLocationOf({
   headers,
 }: StoredMessage): Pick<Location, "stream" | "sequence"> | undefined {
-  const [, stream, sequence] = /^move:([^:]+):(\d+):/.exec(headers?.get(HEADER.messageId) ?? "") ?? [];
+  // A stream's name may have colons.
+  const [, stream, sequence] = /^move:(.+):(\d+):\d{19}:/.exec(headers?.get(HEADER.messageId) ?? "") ?? [];
   return stream === undefined ? undefined : { stream, sequence: Number(sequence) };
 }
 

@@ -25,9 +25,9 @@ export interface QueueNames {
 
 export function queueNamesOf(prefix: string, name: string): QueueNames {
   const root = prefix.toLowerCase();
-  // A dot ends a token, and a stream's name is also a folder's, where Windows allows no colon. No queue has
-  // `~` or `+`. Percent-encoding could exceed the 255 characters of a stream's name.
-  const queue = name.replaceAll(".", "~").replaceAll(":", "+");
+  // A dot would end the token, and no queue has `~`. Percent-encoding could make a stream's name too long.
+  // Colons stay, because a worker of an earlier release that reports to this queue would not replace them.
+  const queue = name.replaceAll(".", "~");
   return {
     jobs: `${prefix}_JOBS_${queue}`,
     dead: `${prefix}_DEAD_${queue}`,
@@ -41,7 +41,7 @@ export function queueNamesOf(prefix: string, name: string): QueueNames {
 
 /** Returns the name of the queue whose streams end in this token. */
 export function queueOfToken(token: string): string {
-  return token.replaceAll("~", ".").replaceAll("+", ":");
+  return token.replaceAll("~", ".");
 }
 
 /** Returns an id as one token of a subject. */

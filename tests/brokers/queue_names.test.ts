@@ -148,14 +148,14 @@ describe("two queues", () => {
         const [ours, theirs] = [queueNamesOf(prefix, a), queueNamesOf(prefix, b)];
         const streams = [ours.jobs, ours.dead, theirs.jobs, theirs.dead];
         expect(new Set(streams).size).toBe(4);
-        for (const stream of streams) expect(stream).toMatch(/^[A-Za-z0-9_~+-]{1,255}$/);
+        for (const stream of streams) expect(stream).toMatch(/^[A-Za-z0-9_~:-]{1,255}$/);
         const tails = [levelTail(0), levelTail(1), levelTail(2), returnedTail(0), PAUSED_TAIL, CLOCK_TAIL];
         const subjects = [...tails, laterTail(1_700_000_000_000, 1, "u")].map(
           (tail) => theirs.subject + tail,
         );
         subjects.push(theirs.deadSubject, `${theirs.news}.high`);
         for (const subject of subjects) {
-          expect(subject).toMatch(/^[a-z0-9_-]+(\.[A-Za-z0-9_~+-]+)+$/);
+          expect(subject).toMatch(/^[a-z0-9_-]+(\.[A-Za-z0-9_~:-]+)+$/);
           for (const heard of [ours.subject, ours.deadSubject, ours.news]) {
             expect(subject === heard || subject.startsWith(`${heard}.`)).toBe(false);
           }
