@@ -6,6 +6,7 @@
 import { existsSync } from "node:fs";
 import { cp, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { agentsFile } from "../agents_file.ts";
 import { defineCommand } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { type Runtime, usableRuntime } from "../installed_runtimes.ts";
@@ -29,7 +30,11 @@ const NAMES = Object.keys(FIRST_JOB) as Template[];
 /** npm leaves files of this name out of packages, so the templates' own do not arrive. */
 const GITIGNORE = `node_modules
 eddy.sqlite*
-.dev.vars
+.env
+.env.*
+!.env.example
+.dev.vars*
+!.dev.vars.example
 .wrangler
 worker-configuration.d.ts
 `;
@@ -47,7 +52,7 @@ export default defineCommand({
   args: "[FOLDER]",
   summary: "Create a project",
   about:
-    "Creates a project with a worker and a test in FOLDER (default eddy-app), and prints the command that runs its first job.",
+    "Creates a project with a worker, a test and an AGENTS.md in FOLDER (default eddy-app), and prints the command that runs its first job.",
   exits: { 0: "the project was created", 1: "the folder could not be written" },
   flags: {
     template: {
@@ -69,11 +74,16 @@ export default defineCommand({
       throw new UsageError(`The folder ${printable(folder)} is not empty. Name a new one`);
     const manifest = join(folder, "package.json");
     const former = existsSync(manifest) ? JSON.parse(await readFile(manifest, "utf8")) : undefined;
-    // Comes first, because it can fail. The folder is then as before, so the same command works later.
+    // These come first, because they can fail. The folder is then as before, so the same command works later.
+    const docs = join(PACKAGE_ROOT, "docs");
+    // Tools that prune `node_modules` delete the manual.
+    const agents = existsSync(join(docs, "README.md")) ? agentsFile(docs) : undefined;
     const file = await packInto(folder);
     await cp(join(PACKAGE_ROOT, "templates", template), folder, { recursive: true });
     if (former !== undefined) await mergeInto(manifest, former);
     await writeFile(join(folder, ".gitignore"), GITIGNORE);
+    if (agents === undefined) io.err("Wrote no AGENTS.md, because this copy of Eddy has no manual");
+    else await writeFile(join(folder, "AGENTS.md"), agents);
     if (template.startsWith("workers")) {
       const secrets = await readFile(join(folder, ".dev.vars.example"), "utf8");
       await writeFile(join(folder, ".dev.vars"), secrets.replace("EDDY_TOKEN=", "EDDY_TOKEN=dev"));

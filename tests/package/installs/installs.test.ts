@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cp, symlink } from "node:fs/promises";
 import { $ } from "bun";
+import { agentsFile } from "../../../runtimes/cli/agents_file.ts";
 import { VERSION } from "../../../runtimes/cli/version.ts";
 import { cleanEnv, ROOT } from "../../hosts/inside/process.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
@@ -88,6 +89,7 @@ test.each([...commands, "bun add GIT_URL && bun pm trust eddy && bun install"])(
     expect((await Bun.file(project.file("new/package.json")).json()).dependencies.eddy).toBe(
       `file:${PACKED}`,
     );
+    expect(await Bun.file(project.file("new/AGENTS.md")).text()).toBe(agentsFile(`${ROOT}/docs`));
     expect(await run(`tar tf new/${PACKED} | sort`)).toBe(await run(`tar tf ${PACKED} | sort`));
   },
   LIMIT_MS,

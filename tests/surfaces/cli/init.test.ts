@@ -1,7 +1,11 @@
-/** Without --template, `eddy init` chooses a runtime that the new project can use. */
+/** `eddy init` chooses a runtime that the new project can use, and writes its files. */
 import { expect, test } from "bun:test";
+import { readdirSync } from "node:fs";
 import { mkdir, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { delimiter, dirname } from "node:path";
+import { $ } from "bun";
+import { agentsFile } from "../../../runtimes/cli/agents_file.ts";
+import { ROOT } from "../../hosts/inside/process.ts";
 import { NODE } from "../../hosts/node/process.ts";
 import { eddy, scratch } from "./process.ts";
 
@@ -69,4 +73,37 @@ test("if npm cannot pack Eddy, the message says so, and the same command works l
   await rm(folder.file("bin/npm"));
   await symlink(NPM, folder.file("bin/npm"));
   expect(await init()).toMatchObject({ code: 0 });
+});
+
+test.each(readdirSync(`${ROOT}/templates`))(
+  "%s gets AGENTS.md, and keeps secrets out of git",
+  async (name) => {
+    await using folder = await scratch();
+    // Bun packs faster than npm.
+    const env = { PATH: dirname(process.execPath) };
+    expect(await eddy(["init", ".", "--template", name], { cwd: folder.path, env })).toMatchObject({
+      code: 0,
+    });
+    const agents = await Bun.file(folder.file("AGENTS.md")).text();
+    expect(agents).toBe(agentsFile(`${ROOT}/docs`));
+    expect(await readdir(folder.path)).toEqual(expect.arrayContaining(["worker.ts", "README.md"]));
+    const packed = (await $`tar tf eddy-*.tgz`.cwd(folder.path).text()).split("\n");
+    const linked = [...agents.matchAll(/\]\((?!https:)([^)#]*)/g)].map(([, path]) => path);
+    expect(linked.filter((path) => !packed.includes(path.replace("node_modules/eddy/", "package/")))).toEqual(
+      [],
+    );
+
+    const secrets = [".env", ".env.local", ".env.production", ".dev.vars", ".dev.vars.staging"];
+    const shared = [".env.example", ".dev.vars.example", "AGENTS.md"];
+    const ignored = await $`git init -q && git check-ignore ${secrets} ${shared}`.cwd(folder.path).text();
+    expect(ignored.trim().split("\n")).toEqual(secrets);
+  },
+);
+
+test.each(["AGENTS.md", ".gitignore"])("a folder with its own %s is left as it is", async (name) => {
+  await using folder = await scratch();
+  await Bun.write(folder.file(name), "Mine");
+  const refused = await eddy(["init", ".", "--template", "node"], { cwd: folder.path });
+  expect(refused).toMatchObject({ code: 2, err: expect.stringContaining("is not empty") });
+  expect([await readdir(folder.path), await Bun.file(folder.file(name)).text()]).toEqual([[name], "Mine"]);
 });
