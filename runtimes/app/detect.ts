@@ -60,8 +60,12 @@ export function deploymentName(): string | undefined {
 
 /** Returns a variable that a host sets. Deno does not ask for the permission to read it. */
 export function hostVariable(variable: string): string | undefined {
-  const state = globals.Deno?.permissions?.querySync?.({ name: "env", variable }).state ?? "granted";
-  return (state === "granted" && process.env[variable]) || undefined;
+  return (isPermitted({ name: "env", variable }) && process.env[variable]) || undefined;
+}
+
+/** False if Deno would refuse this permission, or ask for it. */
+export function isPermitted(permission: object): boolean {
+  return (globals.Deno?.permissions?.querySync?.(permission).state ?? "granted") === "granted";
 }
 
 const HOSTS: Readonly<Record<string, string>> = {

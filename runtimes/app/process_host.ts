@@ -9,6 +9,7 @@ import { getPath } from "hono/utils/url";
 import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
+import type { LogSink } from "../../src/log.ts";
 import { logIn } from "../../src/partitions/definition.ts";
 import { callable, validateValue } from "../../src/util/validate.ts";
 import { withListener } from "../../src/worker/listeners.ts";
@@ -22,6 +23,7 @@ import { brokerSpec, type Settings } from "./options.ts";
 import { variablesIn } from "./partition_options.ts";
 import { whyNoJobs } from "./previews.ts";
 import { Session } from "./session.ts";
+import { unloadedBrokerWarning } from "./unloaded_broker.ts";
 
 interface ProcessHost extends Host {
   /** Returns the HTTP API with the dashboard's files. */
@@ -137,8 +139,19 @@ async function openSession(
       `${why}. Set EDDY_BROKER, or the option broker, to the URL of Postgres or Redis`,
     );
   }
+  const warning = broker === undefined && spec.kind === "sqlite" ? unloadedBrokerWarning() : undefined;
+  if (warning !== undefined) logOf(worker)("warn", warning, {});
   const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
   return new Session(connection, platform, worker, budget);
+}
+
+function logOf(worker: () => WorkerDefinition): LogSink {
+  try {
+    return worker().log ?? consoleLog;
+  } catch {
+    // An app that only enqueues may have no worker, or lack the variables to define it.
+    return consoleLog;
+  }
 }
 
 async function isBrokerRefusal(response: Response): Promise<boolean> {
