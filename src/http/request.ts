@@ -299,22 +299,31 @@ export async function readLimited(request: Request, maxBytes: number): Promise<U
 
 /** Yields the chunks of a request's body. Leaving the loop early cancels the body. */
 export async function* chunksOf(request: Request): AsyncGenerator<Uint8Array> {
-  if (request.body === null) return;
+  if (request.body === null) return assertNoneSent(request);
   const reader = request.body.getReader();
   let isWhole = false;
   try {
-    for (;;) {
+    for (let size = 0; ; ) {
       const { done, value } = await reader.read().catch(cutOff);
       if (done) {
         isWhole = true;
+        if (size === 0) assertNoneSent(request);
         return;
       }
+      size += value.byteLength;
       yield value;
     }
   } finally {
     // This fails if the sender is gone.
     if (!isWhole) await reader.cancel().catch(() => {});
   }
+}
+
+/** Call for an empty body. If a framework has taken its options, a route would act on all jobs. */
+function assertNoneSent({ headers }: Request): void {
+  if (!(Number(headers.get("content-length")) > 0)) return;
+  const fix = "Mount Eddy's routes before any body parser, such as express.json()";
+  throw new Refusal(400, "cut-off", `The request's body was sent, but did not reach Eddy. ${fix}`);
 }
 
 function cutOff(): never {

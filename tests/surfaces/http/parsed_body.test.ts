@@ -1,0 +1,26 @@
+/** A framework's body parser, such as `express.json()`, leaves the API an empty body. */
+import { expect, test } from "bun:test";
+import { expectRefusal, openApp, post } from "./fixture.ts";
+
+const EMAILS = "/v1/queues/emails";
+
+test.each([
+  ["jobs", "application/json"],
+  ["jobs", "application/x-ndjson"],
+  ["redrive", "application/json"],
+  ["pause", "application/json"],
+])("%s as %s is refused, and does not act as if nothing was sent", async (route, type) => {
+  const app = openApp();
+  for (const body of [null, new Blob([]).stream()]) {
+    const reply = await post(app, `${EMAILS}/${route}`, body, {
+      "Content-Type": type,
+      "Content-Length": "13",
+    });
+    expectRefusal(reply, 400, "cut-off");
+    expect(reply.json.error).toContain("before any body parser");
+  }
+});
+
+test("a body that was sent empty still means no options", async () => {
+  expect((await post(openApp(), `${EMAILS}/pause`, "", { "Content-Length": "0" })).status).toBe(200);
+});
