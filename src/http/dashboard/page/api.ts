@@ -122,7 +122,11 @@ export async function call<T>(
   try {
     response = await fetch(urlOf(path), {
       method,
-      headers: token === null ? {} : { authorization: `Bearer ${token}` },
+      headers: {
+        ...(token !== null && { authorization: `Bearer ${token}` }),
+        // SvelteKit takes a POST without this type for a form, and may refuse it.
+        ...(method === "POST" && { "content-type": "application/json" }),
+      },
       signal: signal === undefined ? timeout : AbortSignal.any([signal, timeout]),
       ...(options === undefined
         ? {}
