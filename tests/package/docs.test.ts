@@ -12,7 +12,14 @@ import { basename, join, resolve } from "node:path";
 import { copyCheckout } from "../support/checkout_copy.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
-import { type CodeBlock, type Page, pageAt, pages } from "../support/pages.ts";
+import {
+  pages as allPages,
+  type CodeBlock,
+  FRAMEWORKS_PAGE,
+  type Page,
+  pageAt,
+  RELEASE_FRAMEWORKS,
+} from "../support/pages.ts";
 import { startPostgres } from "../support/postgres_server.ts";
 import { startRabbitMq } from "../support/rabbitmq_server.ts";
 import { Workerd } from "../support/workerd.ts";
@@ -25,6 +32,14 @@ const RABBITMQ_URL = "amqp://localhost";
 const WITH_SERVER = [NATS_URL, POSTGRES_URL, RABBITMQ_URL];
 const HTTP_PORT = "8787";
 const POSTGRES_PAGES = ["docs/brokers/postgres.md", "docs/recipes/database.md"];
+
+/** The pages, without the blocks that need a framework. The release tests type-check and run those. */
+const pages = allPages.map((page) => ({
+  ...page,
+  blocks: page.blocks.filter(
+    ({ section }) => page.path !== FRAMEWORKS_PAGE || !RELEASE_FRAMEWORKS.includes(section),
+  ),
+}));
 
 let scratch: string;
 
@@ -257,7 +272,7 @@ describe("the other samples run", () => {
           return await runAsWorker(file, body);
         const load = `await import(${JSON.stringify(file)}); process.exit()`;
         const command = file.endsWith(".test.ts") ? [...testRunnerOf(body), file] : ["bun", "-e", load];
-        await run(folderOf(page), ["env", "EDDY_BROKER=memory:", ...command]);
+        await run(folderOf(page), ["env", "EDDY_BROKER=memory:", "PORT=0", ...command]);
       });
     }
   }

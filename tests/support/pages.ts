@@ -7,6 +7,8 @@ const ROOT = join(import.meta.dir, "../..");
 export interface CodeBlock {
   readonly language: string;
   readonly body: string;
+  /** The heading of the second level above the block. Empty at the top of a page. */
+  readonly section: string;
   /** The name in the first line, as in `// worker.ts`. Other blocks of the page can import the file. */
   readonly file?: string;
   /** The text block that directly follows a program: what it prints. */
@@ -31,6 +33,10 @@ export const pages: readonly Page[] = [
   return { path, text, blocks: blocksOf(text) };
 });
 
+export const FRAMEWORKS_PAGE = "docs/guides/frameworks.md";
+/** The sections of that page whose frameworks only tests/package/bundlers/frameworks.test.ts installs. */
+export const RELEASE_FRAMEWORKS: readonly string[] = ["Express", "NestJS", "SvelteKit", "Nuxt"];
+
 /** Returns the page at this path. */
 export function pageAt(path: string): Page {
   const page = pages.find((one) => one.path === path);
@@ -40,11 +46,13 @@ export function pageAt(path: string): Page {
 
 function blocksOf(text: string): CodeBlock[] {
   const fence = /^```(\S*)\n([\s\S]*?)^```$(?:\n\n```text\n([\s\S]*?)^```$)?/gm;
-  return [...text.matchAll(fence)].map(([, language = "", body = "", output]) => {
+  return [...text.matchAll(fence)].map(({ 1: language = "", 2: body = "", 3: output, index }) => {
+    const section = [...text.slice(0, index).matchAll(/^## (.+)/gm)].at(-1)?.[1] ?? "";
     const [, file] = /^\/\/ (\S+\.ts)\n/.exec(body) ?? [];
     return {
       language,
       body,
+      section,
       ...(file === undefined ? {} : { file }),
       ...(output === undefined ? {} : { output }),
     };

@@ -8,7 +8,7 @@ import { startPostgres } from "../../support/postgres_server.ts";
 import { until } from "../../support/until.ts";
 import { Workerd, type WorkerdOptions } from "../../support/workerd.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
-import { ALL_FOUND, ALL_MISSING, OPTIONAL, Project, SLOW_MS, TRY_BROKERS } from "./project.ts";
+import { ADA, ALL_FOUND, ALL_MISSING, jsonPost, OPTIONAL, Project, SLOW_MS, TRY_BROKERS } from "./project.ts";
 
 setDefaultTimeout(SLOW_MS);
 const project = new Project();
@@ -17,15 +17,16 @@ const headers = { authorization: `Bearer ${EDDY_TOKEN}` };
 
 beforeAll(async () => {
   await project.create();
-  await project.writeGuide("hono");
+  await project.writeGuide("frameworks", ["", "Hono"]);
   await project.write({
     "brokers.js": TRY_BROKERS,
     "server.js": `import app from "./app.ts";
       import { tryBrokers } from "./brokers.js";
-      await app.request("/signup", { method: "POST", body: "Ada" });
+      await app.request("/signup", ${JSON.stringify(jsonPost(ADA))});
       console.log(JSON.stringify(await tryBrokers()));`,
     "inline.config.js": "export default { ssr: { noExternal: true } };",
-    "worker.js": `import app, { jobs } from "./app.ts";
+    "worker.js": `import app from "./app.ts";
+      import { jobs } from "./jobs.ts";
       export { EddyQueue } from "./index.ts";
       app.get("/token/:id", async (c) =>
         c.text(await jobs.streamToken({ name: "emails" }, c.req.param("id"))));
@@ -39,7 +40,7 @@ afterAll(() => project.remove());
 async function expectViteBuilds(brokers: string[]) {
   for (const flags of ["", "--config inline.config.js"]) {
     const output = await project.run(`vite build --ssr server.js ${flags}; node dist/server.js`);
-    expect(output).toContain("Welcome, Ada!");
+    expect(output).toContain(`Welcome, ${ADA.to}!`);
     expect(output).toContain(JSON.stringify(brokers));
   }
 }
@@ -58,13 +59,13 @@ async function expectWorkerRuns(options: Partial<WorkerdOptions>) {
   });
   const text = async (path: string) => (await workerd.fetch(path)).text();
   try {
-    await workerd.json("/signup", { method: "POST", body: "Ada" });
-    await until("the job has run", () => output.includes("Welcome, Ada!"));
+    await workerd.json("/signup", jsonPost(ADA));
+    await until("the job has run", () => output.includes(`Welcome, ${ADA.to}!`));
     expect(await text("/admin/jobs")).toContain("./jobs/dashboard/main.js");
-    const request = { method: "POST", body: '{"to":"Bob"}', headers };
+    const request = { method: "POST", body: '{"to":"bob@example.com"}', headers };
     const { id } = await workerd.json<{ id: string }>("/admin/jobs/v1/queues/emails/jobs", request);
     expect(await workerd.scheduled()).toBe("ok");
-    await until("the cron or the object has run a job", () => output.includes("Welcome, Bob!"));
+    await until("the cron or the object has run a job", () => output.includes("Welcome, bob@example.com!"));
     expect(await text(`/stream?token=${await text(`/token/${id}`)}`)).toContain("event: ");
     expect(output).not.toContain("error");
   } finally {
@@ -85,7 +86,7 @@ describe("without the optional packages", () => {
       EDDY_TOKEN,
       EDDY_BROKER: "sqlite:bun.sqlite",
     });
-    await app.signUp("/signup");
+    await app.signUp("/signup", ADA);
     expect(await (await app.get("/admin/jobs/v1/queues", EDDY_TOKEN)).text()).toContain("emails");
   });
 

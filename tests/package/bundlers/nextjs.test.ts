@@ -5,7 +5,17 @@ import { readdirSync } from "node:fs";
 import { openPage, startBrowser } from "../../support/browser.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
-import { ALL_FOUND, ALL_MISSING, OPTIONAL, Project, SLOW_MS, TRY_BROKERS } from "./project.ts";
+import {
+  ADA,
+  ALL_FOUND,
+  ALL_MISSING,
+  INVALID_BODIES,
+  jsonPost,
+  OPTIONAL,
+  Project,
+  SLOW_MS,
+  TRY_BROKERS,
+} from "./project.ts";
 
 const BUNDLERS = ["turbopack", "webpack"];
 const project = new Project();
@@ -49,7 +59,9 @@ test.each(BUNDLERS)(
   async (bundler) => {
     await using target = await scratch();
     await using app = await deploy(bundler, target.file("app"));
-    await app.signUp("/api/signup");
+    await app.signUp("/api/signup", ADA);
+    for (const body of INVALID_BODIES)
+      expect((await fetch(`${app.url}/api/signup`, jsonPost(body))).status).toBe(400);
     expect(await (await app.get("/brokers")).json()).toEqual(ALL_MISSING);
     expect((await app.get("/api/cron")).status).toBe(401);
 
@@ -79,7 +91,7 @@ describe("with the optional packages", () => {
       try {
         await using target = await scratch();
         await using app = await deploy(bundler, target.file("app"), { EDDY_BROKER: postgres.url });
-        await app.signUp("/api/signup");
+        await app.signUp("/api/signup", ADA);
         expect(await (await app.get("/brokers")).json()).toEqual(ALL_FOUND);
         expect(await (await app.get("/api/cron", "secret")).json()).toMatchObject({ stopped: "empty" });
       } finally {

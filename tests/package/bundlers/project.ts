@@ -11,19 +11,43 @@ import { until } from "../../support/until.ts";
 
 type Env = Record<string, string>;
 
-const FLAGS = "--ignore-scripts --prefer-offline";
+const FLAGS = "--ignore-scripts --prefer-offline --no-audit --no-fund";
 /** Installing and building take long on a busy machine. */
 export const SLOW_MS = 600_000;
+
+const QUIET = {
+  NEXT_TELEMETRY_DISABLED: "1",
+  NUXT_TELEMETRY_DISABLED: "1",
+  WRANGLER_SEND_METRICS: "false",
+  CI: "true",
+};
+
+export const ADA = { to: "ada@example.com" };
+/** A route must refuse these bodies with status 400. */
+export const INVALID_BODIES = [
+  '{"to":"nobody"}',
+  "{",
+  "null",
+  "",
+  `{"to":${"[".repeat(5000)}${"]".repeat(5000)}}`,
+];
+
+/** Returns the options of a request with JSON. A text is sent as it is. */
+export function jsonPost(body: string | object, headers = {}) {
+  const text = typeof body === "string" ? body : JSON.stringify(body);
+  return { method: "POST", body: text, headers: { "content-type": "application/json", ...headers } };
+}
 
 export class Project {
   folder = "";
 
-  /** Packs `dist` as it is. Installs none of Eddy's optional packages. */
-  async create() {
+  /** Packs `dist` as it is, and installs it with these packages, or else with those of `tools`. */
+  async create(packages?: readonly string[]) {
     this.folder = await mkdtemp(join(tmpdir(), "eddy-bundlers-"));
-    await cp(join(import.meta.dir, "tools"), this.folder, { recursive: true });
+    if (packages) await this.write({ "package.json": '{ "private": true, "type": "module" }' });
+    else await cp(join(import.meta.dir, "tools"), this.folder, { recursive: true });
     await this.run(`cd '${ROOT}' && bun pm pack --ignore-scripts --destination '${this.folder}'`);
-    await this.run(`npm install ${FLAGS} ./eddy-*.tgz`);
+    await this.run(`npm install ${FLAGS} ./eddy-*.tgz ${packages?.join(" ") ?? ""}`);
   }
 
   async add(...names: (keyof typeof manifest.devDependencies)[]) {
@@ -35,9 +59,10 @@ export class Project {
     for (const [file, text] of Object.entries(files)) await Bun.write(join(this.folder, file), text);
   }
 
-  async writeGuide(name: string) {
-    for (const { file, body } of pageAt(`docs/guides/${name}.md`).blocks)
-      if (file) await this.write({ [file]: body });
+  /** Writes the files of a guide, or only of some of its sections. */
+  async writeGuide(name: string, sections?: readonly string[]) {
+    for (const { file, body, section } of pageAt(`docs/guides/${name}.md`).blocks)
+      if (file && (sections?.includes(section) ?? true)) await this.write({ [file]: body });
   }
 
   /** Expects a command to succeed, and returns its output. */
@@ -51,9 +76,9 @@ export class Project {
   /** Starts a server, and waits until it listens on `$PORT`. */
   async serve(command: string, env: Env = {}) {
     const PORT = String(await freePort());
-    const child = this.#spawn(command, { ...env, PORT, HOSTNAME: "127.0.0.1" });
+    const child = this.#spawn(command, { ...env, PORT, HOST: "127.0.0.1", HOSTNAME: "127.0.0.1" });
     let output = "";
-    void (async () => {
+    const printed = (async () => {
       for await (const chunk of child.stdout) output += new TextDecoder().decode(chunk);
     })();
     const url = `http://127.0.0.1:${PORT}`;
@@ -82,12 +107,20 @@ export class Project {
     return {
       url,
       prints,
+      waitFor,
+      output: () => output,
+      /** Sends SIGTERM, and waits until the server has ended by itself. */
+      async terminate() {
+        child.kill("SIGTERM");
+        await Promise.all([child.exited, printed]);
+      },
       get: (path: string, token = "") => fetch(url + path, { headers: { authorization: `Bearer ${token}` } }),
       /** Calls the route of the guides that enqueues, and waits for the job's handler. */
-      async signUp(path: string) {
-        const response = await fetch(url + path, { method: "POST", body: "Ada" });
+      async signUp(path: string, body: string | { to: string } = "Ada") {
+        const isText = typeof body === "string";
+        const response = await fetch(url + path, isText ? { method: "POST", body } : jsonPost(body));
         expect(await response.text(), output).toContain('"id"');
-        await prints("Welcome, Ada!");
+        await prints(`Welcome, ${isText ? body : body.to}!`);
       },
       [Symbol.asyncDispose]: stop,
     };
@@ -99,8 +132,7 @@ export class Project {
 
   #spawn(command: string, env: Env) {
     const PATH = `${this.folder}/node_modules/.bin:${ROOT}/node_modules/.bin:${process.env.PATH}`;
-    const quiet = { NEXT_TELEMETRY_DISABLED: "1", WRANGLER_SEND_METRICS: "false", CI: "true" };
-    const { NODE_ENV: _, ...all } = cleanEnv({ PATH, ...quiet, ...env });
+    const { NODE_ENV: _, ...all } = cleanEnv({ PATH, ...QUIET, ...env });
     return Bun.spawn(["bash", "-ec", `exec 2>&1; ${command}`], {
       cwd: this.folder,
       env: all,
