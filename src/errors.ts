@@ -161,7 +161,7 @@ export class JobTimeoutError extends Error {
   readonly timeoutMs: number;
 
   constructor(timeoutMs: number) {
-    super(`The handler ran longer than its timeoutMs of ${timeoutMs}`);
+    super(`The handler ran longer than its timeout of ${timeoutMs} ms`);
     this.timeoutMs = timeoutMs;
   }
 }

@@ -13,7 +13,7 @@ export { defaultSettings } from "./define/queue.ts";
 export { resolveWorker } from "./define/worker.ts";
 export { Producer } from "./producer/producer.ts";
 export { hostedDrain } from "./worker/drain/drain.ts";
-export { BUDGET_LIMITS } from "./worker/drain/options.ts";
+export { BUDGET_DURATIONS, BUDGET_LIMITS } from "./worker/drain/options.ts";
 export { launchWorker } from "./worker/worker.ts";
 
 // Bodies and JSON

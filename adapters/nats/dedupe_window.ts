@@ -56,7 +56,7 @@ export class DedupeWindow {
     if (wantedMs > storedMs && (opener !== "producer" || loweredToMs !== storedMs)) {
       return update({}).catch((error) => {
         if (!(error instanceof JetStreamError)) throw error;
-        const why = `the stream ${name} has a duplicate_window shorter than dedupeWindowMs, and the server refused to change it (${error.description}). Set it to ${wantedMs} ms`;
+        const why = `the stream ${name} has a duplicate_window shorter than dedupeWindow, and the server refused to change it (${error.description}). Set it to ${wantedMs} ms`;
         throw new BrokerRefusedError("nats", "open", `Cannot open queue ${this.#queue.name}: ${why}`);
       });
     }
@@ -132,6 +132,6 @@ export class DedupeWindow {
 export function checkWindow(queue: string, windowMs: number): void {
   if (windowMs >= MIN_WINDOW_MS && windowMs <= MAX_WINDOW_MS) return;
   throw new InvalidOptionError(
-    `Cannot open queue ${queue}: dedupeWindowMs is ${windowMs}; JetStream keeps ids for ${MIN_WINDOW_MS} to ${MAX_WINDOW_MS} ms`,
+    `Cannot open queue ${queue}: dedupeWindow is ${windowMs} ms; JetStream keeps ids for ${MIN_WINDOW_MS} to ${MAX_WINDOW_MS} ms`,
   );
 }

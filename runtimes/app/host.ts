@@ -7,6 +7,7 @@
 import type { DrainFunction } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
 import type { Producer } from "../../src/producer/producer.ts";
+import type { Duration } from "../../src/util/duration.ts";
 import type { DrainDeps, DrainReport } from "../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import type { RunningWorker } from "../../src/worker/worker.ts";
@@ -20,7 +21,9 @@ export type RouteHandler = (request: Request) => Promise<Response>;
 export type DrainOptions = Omit<DrainDeps, "broker" | "platform">;
 
 export interface BackgroundOptions extends Pick<DrainOptions, "budget" | "queues"> {
-  /** The default of `budget.maxMs`: 50 seconds, and 25 on Cloudflare Workers. */
+  /** The default of `budget.maxTime`: 50 seconds, and 25 on Cloudflare Workers. */
+  readonly maxTime?: Duration;
+  /** @deprecated Use `maxTime`. */
   readonly maxMs?: number;
 }
 
@@ -69,7 +72,7 @@ export interface Host extends WorkMethods {
   /** @param onClose called by `close` to interrupt the work. `close` then waits for the work to end. */
   produce<T>(work: (producer: Producer) => Promise<T>, onClose?: () => void): Promise<T>;
   /** Drains within the budget, by default for as long as the host allows after a response. */
-  drainInBackground(options: Omit<BackgroundOptions, "maxMs">, via?: DrainFunction): Promise<void>;
+  drainInBackground(options: Pick<DrainOptions, "budget" | "queues">, via?: DrainFunction): Promise<void>;
   /** Keeps the invocation alive after its response. Returns false if the host offers no way to. */
   waitUntil(work: Promise<unknown>): boolean;
   /** False if the jobs run without drains, or must not run in this deployment. */

@@ -17,8 +17,9 @@ import type { AsyncContext } from "../../src/platform.ts";
 import { searchedStates } from "../../src/producer/bulk.ts";
 import type { RunQuery } from "../../src/producer/run_queries.ts";
 import { managing, type ScheduleMethods } from "../../src/schedules/managing.ts";
-import { isRecord, options, validate, whole } from "../../src/util/validate.ts";
-import { BUDGET, chosenQueues, QUEUE_NAMES } from "../../src/worker/drain/options.ts";
+import { isRecord, options, validate } from "../../src/util/validate.ts";
+import { inMilliseconds } from "../../src/util/duration.ts";
+import { BUDGET_LIMITS, checkedBudget, chosenQueues, QUEUE_NAMES } from "../../src/worker/drain/options.ts";
 import { consoleLog } from "../console_log.ts";
 import { type CronOptions, cronRoute } from "./cron_route.ts";
 import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
@@ -86,8 +87,8 @@ export interface JobsParts<Own extends Host> {
 
 const WHOLE_QUEUE = ["counts", "clear", "redrive", "pauseQueue", "resumeQueue"] as const;
 const BACKGROUND = options({
-  maxMs: v.optional(whole(1)),
-  budget: v.optional(BUDGET, {}),
+  maxMs: BUDGET_LIMITS.maxMs,
+  budget: v.optional(v.unknown()),
   queues: QUEUE_NAMES,
 });
 
@@ -131,7 +132,8 @@ export function jobsOn<Own extends Host>(
     // A call without its partition is refused in tests too.
     const store = real === partitioned ? () => real : own;
     const wakes = waking(settings, own, partition);
-    const drain: JobsMethods["drain"] = (options) => wakes.after(own().drain(options));
+    const drain: JobsMethods["drain"] = async (options) =>
+      await wakes.after(own().drain({ ...options, budget: checkedBudget(options?.budget) }));
     const producer = lazyProducer((...call) => store().produce(...call), onEnqueued, settings.headers, wakes);
     const edit = async <T>(call: (schedules: ScheduleMethods) => Promise<T>): Promise<T> => {
       const { manage } = managing(settings.hasWorker ? worker().schedules : settings.schedules);
@@ -160,7 +162,10 @@ export function jobsOn<Own extends Host>(
         remove: (queue, name) => edit((all) => all.remove(queue, name)),
       },
       drainInBackground(options = {}) {
-        const { maxMs, budget, queues } = validate(BACKGROUND, options, "to drain in the background");
+        const purpose = "to drain in the background";
+        const timed = inMilliseconds(options, { maxTime: "maxMs" }, purpose);
+        const { maxMs, queues } = validate(BACKGROUND, timed, purpose);
+        const budget = checkedBudget(options.budget, purpose);
         const { log = consoleLog } = worker();
         chosenQueues(worker(), queues);
         const report = (error: unknown) =>

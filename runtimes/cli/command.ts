@@ -70,8 +70,8 @@ export const SIGNAL_EXITS = { "130, 143": "a second SIGINT or SIGTERM ended the 
 export const HANDLER_OPTIONS = [
   "concurrency",
   "maxAttempts",
-  "timeoutMs",
-  "leaseMs",
+  "timeout",
+  "lease",
   "prefetch",
   "backoff",
 ] as const;

@@ -157,7 +157,7 @@ function unknownFlag(name: string, flags: readonly string[], options: readonly s
   }
   const known = flags.map((one) => `--${one}`);
   const isFlag = nearest(name, known) !== undefined || known.some((one) => one.startsWith(name));
-  const option = isFlag ? undefined : nearest(name.replaceAll("-", ""), options);
+  const option = isFlag ? undefined : nearest(name.replace(/-ms$|-/g, ""), options);
   const hint =
     option === undefined
       ? didYouMean(name, known)

@@ -141,10 +141,10 @@ class SendingQueue implements BrokerQueue {
     const { ms, dueWithinMs, isAssumed } = this.#retention;
     const delayMs = Math.max(...jobs.map((job) => job.delayMs));
     if (delayMs > LONGEST_DELAY_S * 1000) {
-      throw new RangeError(`Cloudflare Queues delays a job for at most 24 hours, and delayMs is ${delayMs}`);
+      throw new RangeError(`Cloudflare Queues delays a job for at most 24 hours, and delay is ${delayMs} ms`);
     }
     if (delayMs <= dueWithinMs) return jobs;
-    const why = `Cloudflare Queues deletes a job after ${ms} ms, and delayMs is ${delayMs}`;
+    const why = `Cloudflare Queues deletes a job after ${ms} ms, and delay is ${delayMs} ms`;
     if (!isAssumed) throw new RangeError(`${why}. Use at most ${dueWithinMs}, or a longer retention period`);
     const what = 'If your plan is not the free one, pass { plan: "paid" } to CloudflareQueues';
     consoleLog("warn", `${why}. It is shortened to ${dueWithinMs}. ${what}`, { queue: this.name });
@@ -189,7 +189,7 @@ function inRequests(jobs: readonly NewJob[]): MessageToSend[][] {
 function messageOf({ body, headers, delayMs }: NewJob): MessageToSend {
   const [header] = Object.keys(withoutMark(headers));
   if (header !== undefined) {
-    const option = header === EXPIRES_HEADER ? "expiresMs" : "headers";
+    const option = header === EXPIRES_HEADER ? "expires" : "headers";
     throw new RangeError(`Cloudflare Queues does not support ${option}. Put the values into the body`);
   }
   return { ...contentOf(body), delaySeconds: Math.ceil(delayMs / 1000) };

@@ -19,6 +19,7 @@ import type { LogSink } from "../../src/log.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/worker/drain/drain.ts";
 import { LONGEST_LINGER_MS } from "../../src/worker/drain/lingering.ts";
+import { checkedBudget } from "../../src/worker/drain/options.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { consoleLog } from "./console_log.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
@@ -183,10 +184,10 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
     /** Drains once. Returns the pause before the next drain, in milliseconds. Never rejects. */
     async #drain(): Promise<number> {
       const { queues, on } = options;
-      // The alarm waits for later jobs, and the object sleeps meanwhile.
-      const budget = { maxWaitMs: 0, ...options.budget };
       this.#poked = false;
       try {
+        // The alarm waits for later jobs, and the object sleeps meanwhile.
+        const budget = { maxWaitMs: 0, ...checkedBudget(options.budget) };
         const definition = definitionOf(options.definition, this.env);
         const broker = await options.broker(this.env, this.#platform);
         if (!this.#hasConnected) this.#adaptTo(broker);

@@ -19,6 +19,6 @@ export function definitionOf<Env>(source: DefinitionSource<Env>, env: Env): Work
   const definition = typeof source === "function" ? source(env) : source;
   if (definition?.kind === "eddy-worker") return definition;
   throw new InvalidOptionError(
-    "Invalid definition: expected what defineWorker(…) returns, or a function that returns it at once. Import it from the worker's file",
+    "Invalid definition: expected a worker's definition, or a function that returns it at once. Import it from the worker's file",
   );
 }

@@ -27,6 +27,7 @@ import type { RenewingPlatform } from "../../src/loop/budget/renewed_limits.ts";
 import type { PlatformLimits } from "../../src/platform.ts";
 import { asError } from "../../src/util/async.ts";
 import { type BudgetOptions, hostedDrain } from "../../src/worker/drain/drain.ts";
+import { checkedBudget } from "../../src/worker/drain/options.ts";
 import { ErrorReports } from "../../src/worker/error_reports.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import type { WithListeners } from "../../src/worker/listeners.ts";
@@ -248,10 +249,11 @@ function makeDrains<Env>(
       }
       return due;
     },
-    drain: (due) => {
+    drain: async (due) => {
       dueRecords.draining(due, Date.now());
       // The alarm waits for later jobs, and the object sleeps meanwhile.
-      const deps = { broker, platform, queues: due, budget: { maxWaitMs: 0, ...budget }, log, on };
+      const own = { maxWaitMs: 0, ...checkedBudget(budget) };
+      const deps = { broker, platform, queues: due, budget: own, log, on };
       return hostedDrain(once.of(definition), deps, {
         watch: WorkWatch,
         leasePrefix: OWN_LEASE,

@@ -17,7 +17,16 @@ import {
 import type { LogSink } from "../log.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../loop/lease_times.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
-import { callable, flag, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
+import {
+  asGiven,
+  callable,
+  flag,
+  invalid,
+  milliseconds,
+  options,
+  validate,
+  whole,
+} from "../util/validate.ts";
 import { BACKOFF_DURATIONS, type BackoffFunction, type BackoffOptions } from "./backoff_options.ts";
 import type { CreateContext } from "./context.ts";
 import type { QueueRef } from "./enqueue_options.ts";
@@ -297,13 +306,13 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
   if (pollMaxMs < pollMs.min) {
     throw invalid("pollMs.max", pollMaxMs, purpose, `expected at least pollMs.min, which is ${pollMs.min}`);
   }
-  assertFitsLease(purpose, { requestTimeoutMs, settleWithinMs, timeoutMs, renew }, leaseMs);
+  assertFitsLease(purpose, { requestTimeoutMs, settleWithinMs, timeoutMs, renew }, leaseMs, handler.options);
   return Object.freeze<ResolvedOptions>({
     concurrency: given.concurrency,
     prefetch,
     autoCeiling: typeof wanted === "object" ? wanted.auto : undefined,
     maxAttempts,
-    retryDelayMs: typeof backoff === "function" ? backoff : resolveBackoff(backoff, purpose),
+    retryDelayMs: typeof backoff === "function" ? backoff : resolveBackoff(backoff, handler.options, purpose),
     timeoutMs,
     settleWithinMs,
     pollMinMs: pollMs.min,
@@ -338,15 +347,20 @@ export function resolveStepOptions<Default = never>(
 ): Attempts<Default> {
   const timed = inMilliseconds(given, { backoff: BACKOFF_DURATIONS }, purpose);
   const { maxAttempts = ofQueue.maxAttempts, backoff } = validate(STEP, timed, purpose);
-  const own = typeof backoff === "object" ? resolveBackoff(backoff, purpose) : backoff;
+  const own = typeof backoff === "object" ? resolveBackoff(backoff, timed, purpose) : backoff;
   return { maxAttempts, retryDelayMs: own ?? ofQueue.retryDelayMs };
 }
 
-function resolveBackoff({ baseMs, maxMs }: v.InferOutput<typeof BACKOFF>, purpose: string): BackoffOptions {
+function resolveBackoff(
+  { baseMs, maxMs }: v.InferOutput<typeof BACKOFF>,
+  given: unknown,
+  purpose: string,
+): BackoffOptions {
   const longest = maxMs ?? Math.max(600_000, baseMs);
   if (longest >= baseMs) return Object.freeze({ baseMs, maxMs: longest });
-  const why = `expected at least backoff.baseMs, which is ${baseMs}`;
-  throw invalid("backoff.maxMs", longest, purpose, why);
+  const why = `expected at least backoff.base, which is ${baseMs} ms`;
+  const [name, value] = asGiven(Object(given).backoff, "maxMs");
+  throw invalid(`backoff.${name}`, value, purpose, why);
 }
 
 /** Checks everything that has to happen within one lease. */
@@ -354,17 +368,18 @@ function assertFitsLease(
   purpose: string,
   times: Pick<ResolvedOptions, "settleWithinMs" | "timeoutMs" | "renew"> & { requestTimeoutMs: number },
   leaseMs: number,
+  given: HandlerOptions,
 ): void {
   const { requestTimeoutMs, settleWithinMs, timeoutMs, renew } = times;
   if (!renew && timeoutMs !== undefined && timeoutMs + requestTimeoutMs >= leaseMs) {
-    const why = `with renew: false, a job must end within its lease of ${leaseMs} ms. Raise leaseMs`;
-    throw invalid("timeoutMs", timeoutMs, purpose, why);
+    const why = `without renewals, a job must end within its lease of ${leaseMs} ms. Raise lease, or leave out renew`;
+    throw invalid(...asGiven(given, "timeoutMs"), purpose, why);
   }
   // The first renewal is sent after a third of the lease. If it fails, there must be time for a second one.
   const longest = (leaseMs - leaseMs * FIRST_RENEWAL_SHARE - leaseMarginMs(leaseMs)) / 2;
   if (renew && requestTimeoutMs >= longest) {
     const why = `a failed renewal could not be repeated before the lease of ${leaseMs} ms expires`;
-    const what = `Set requestTimeoutMs below ${Math.floor(longest)}, or raise leaseMs`;
+    const what = `Set requestTimeoutMs below ${Math.floor(longest)}, or raise lease`;
     throw invalid("requestTimeoutMs", requestTimeoutMs, purpose, `${why}. ${what}`);
   }
   if (settleWithinMs * 2 > leaseMs) {

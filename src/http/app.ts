@@ -92,7 +92,7 @@ export interface AppOptions {
 const APP = options({
   ...PORTS,
   definition: v.optional(DEFINITION),
-  worker: v.optional(having<RunningWorker>("stats", "what startWorker(…) returns")),
+  worker: v.optional(having<RunningWorker>("stats", "what jobs.start() returns")),
   token: v.optional(v.string("a text")),
   readToken: v.optional(v.string("a text")),
   // Without a token everybody on this machine gets in, so leaving this out must not mean that.

@@ -39,7 +39,7 @@ const TOKEN = v.custom<string>(
  * contain it.
  */
 export function assertToken(token: string | undefined): asserts token is string {
-  validateValue("token", TOKEN, token || undefined, "for HTTP (EDDY_HTTP_TOKEN)");
+  validateValue("token", TOKEN, token || undefined, "for HTTP (EDDY_TOKEN or EDDY_HTTP_TOKEN)");
 }
 
 /**

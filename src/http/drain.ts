@@ -8,7 +8,7 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
 import { NotSupportedError } from "../errors.ts";
-import { BUDGET_LIMITS, hostedDrain, newWriter } from "../internal.ts";
+import { BUDGET_DURATIONS, BUDGET_LIMITS, hostedDrain, newWriter } from "../internal.ts";
 import type { LogSink, WorkerDefinition } from "../mod.ts";
 import type { Platform } from "../platform.ts";
 import { options } from "../util/validate.ts";
@@ -45,9 +45,8 @@ export const DRAIN_OPTIONS = options({
     ),
   ),
 });
-const DURATIONS = { maxTime: "maxMs", maxWait: "maxWaitMs" };
 const DRAIN_HELP =
-  "Options are JSON in the request's body: maxMs, maxRequests, maxJobs, maxWaitMs and queues";
+  "Options are JSON in the request's body: maxTime, maxRequests, maxJobs, maxWait and queues";
 
 /** The lock is released at the latest so long after the drain's time budget, in milliseconds. */
 const LOCK_MARGIN_MS = 60_000;
@@ -69,7 +68,10 @@ export function drainRoute({
     if (definition === undefined) {
       throw new NotSupportedError("This app cannot drain. Create it with a worker's definition");
     }
-    const { queues, ...budget } = await jsonOptionsOf(c.req.raw, withDurations(DRAIN_OPTIONS, DURATIONS));
+    const { queues, ...budget } = await jsonOptionsOf(
+      c.req.raw,
+      withDurations(DRAIN_OPTIONS, BUDGET_DURATIONS),
+    );
     for (const name of queues ?? []) registry.define(name);
     const release = lock.take(platform.now(), (budget.maxMs ?? platform.limits.wallMs) + LOCK_MARGIN_MS);
     if (release === undefined) {

@@ -264,7 +264,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
       await pauseKey({ broker: registry.broker, queue, platform }, key, { forMs });
       return c.json({ queue: queue.name, paused: true, forMs, key });
     }
-    await pauseQueue(target, forMs, "forMs");
+    await pauseQueue(target, forMs, "for");
     return c.json({ queue: queue.name, paused: true, forMs });
   });
 

@@ -167,8 +167,12 @@ export function withTextDurations<S extends v.GenericSchema>(
   schema: S,
   names: DurationNames,
 ): v.GenericSchema<unknown, v.InferOutput<S>> {
-  const asTexts = (given: unknown): unknown =>
-    Object.fromEntries(Object.entries(given as object).map(([name, value]) => [name, String(value)]));
+  // In place, so that an error still names the duration.
+  const asTexts = (given: unknown): unknown => {
+    for (const [name, value] of Object.entries(given as object))
+      Reflect.set(given as object, name, String(value));
+    return given;
+  };
   return withDurations(v.pipe(v.unknown(), v.transform(asTexts), schema), names);
 }
 
@@ -225,7 +229,7 @@ const OWN_HEADERS = v.record(
 const LISTS = options({ tags: JOB_OPTIONS.tags, headers: JOB_OPTIONS.headers });
 
 /** Says how a job's options are given. */
-export const JOB_OPTIONS_HELP = `A job's options are the headers eddy-id, eddy-delay-ms, eddy-max-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags and ${HEADER_PREFIX}NAME`;
+export const JOB_OPTIONS_HELP = `A job's options are the headers eddy-id, eddy-delay, eddy-max-delay, eddy-expires, eddy-priority, eddy-key, eddy-unique, eddy-tags and ${HEADER_PREFIX}NAME`;
 
 /**
  * Returns a job's options from the headers that begin with `eddy-`. Refuses unknown ones, which would be

@@ -554,8 +554,9 @@ export class Producer {
     const index = jobs.findIndex((job) => job.dedupe && job.delayMs > dedupeWindowMs);
     if (index < 0) return;
     const why = `the ${this.#broker.name} broker forgets the job's id after ${dedupeWindowMs} ms`;
-    const what = "Shorten the delay, raise the queue's dedupeWindowMs, or leave out the id";
-    throw invalid("delayMs", jobs[index]?.delayMs, `for job ${index} of queue ${name}`, `${why}. ${what}`);
+    const what = "Shorten the delay, raise the queue's dedupeWindow, or leave out the id";
+    const purpose = `for job ${index} of queue ${name}`;
+    throw invalid("delay", jobs[index]?.delayMs, purpose, `${why}. ${what}`, (_, ms) => `of ${ms} ms`);
   }
 
   /** Sends jobs that fit into one request. A call that its caller has named travels alone. */

@@ -5,7 +5,7 @@
  */
 import { InvalidOptionError } from "../errors.ts";
 import { expectedDuration, parseDuration } from "./parse_duration.ts";
-import { invalid, isRecord, type Show } from "./validate.ts";
+import { GIVEN_DURATIONS, type GivenOption, invalid, isRecord, type Show } from "./validate.ts";
 
 /** A length of time: milliseconds, or a text such as `"90s"`, `"1h30m"`, `"3 days"` or `"1.5h"`. */
 export type Duration = number | string;
@@ -28,7 +28,8 @@ export interface DurationNames {
 }
 
 /**
- * Returns options with each duration replaced by its option in milliseconds, for their schema to check.
+ * Returns options with each duration replaced by its option in milliseconds, for their schema to check. Its
+ * errors still show the durations, unless the returned options are copied first.
  *
  * @throws {InvalidOptionError} when a duration cannot be read, or a time is given in both ways.
  */
@@ -41,9 +42,15 @@ export function inMilliseconds<Options>(
 ): Options {
   if (!isRecord(given)) return given;
   let options = given as Record<string, unknown>;
+  let replaced: Record<string, GivenOption> | undefined;
   for (const name in names) {
-    if (!(name in options)) continue;
     const target = names[name] as string | DurationNames;
+    const text = typeof target === "string" && options[target];
+    if (typeof text === "string" && parseDuration(text) >= 0) {
+      const why = `expected milliseconds. For a duration, use ${path}${name}`;
+      throw invalid(path + target, text, purpose, why, show);
+    }
+    if (!(name in options)) continue;
     const { [name]: value, ...others } = options;
     if (typeof target !== "string") {
       const inner = inMilliseconds(value, target, purpose, show, `${path}${name}.`);
@@ -52,11 +59,13 @@ export function inMilliseconds<Options>(
       options = others;
     } else if (others[target] === undefined) {
       options = { ...others, [target]: durationMs(path + name, value as Duration, purpose, show) };
+      replaced = { ...replaced, [target]: [name, value] };
     } else {
       throw new InvalidOptionError(
         `Use ${path}${name} or ${path}${target}${purpose && ` ${purpose}`}, not both`,
       );
     }
   }
+  if (replaced) GIVEN_DURATIONS.set(options, replaced);
   return options as Options;
 }

@@ -43,7 +43,7 @@ import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
-import { assertKnownFields, invalid } from "../util/validate.ts";
+import { asGiven, assertKnownFields, invalid } from "../util/validate.ts";
 import { JobAbort } from "./job_abort.ts";
 import { watchBody } from "./watch_body.ts";
 
@@ -213,9 +213,8 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     const { delayMs, reason, free: isFree = false } = options;
     if (isFree) this.#mustSupport("save", "job.retry with free");
     if (delayMs !== undefined && (!Number.isSafeInteger(delayMs) || delayMs < 0)) {
-      throw new RangeError(
-        `Cannot retry job ${this.id}: delayMs is ${String(delayMs)}; give whole milliseconds from 0 on`,
-      );
+      const time = asGiven(options, "delayMs").map(String).join(" is ");
+      throw new RangeError(`Cannot retry job ${this.id}: ${time}; give whole milliseconds from 0 on`);
     }
     this.#decide({
       kind: "retry",
@@ -235,12 +234,12 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   }
 
   async pauseQueue(given: PauseKeyOptions): Promise<void> {
-    const { forMs } = inMilliseconds(given, { for: "forMs" }, `to pause queue ${this.queue}`);
+    const options = inMilliseconds(given, { for: "forMs" }, `to pause queue ${this.queue}`);
+    const { forMs } = options;
     this.#mustSupport("rate", "job.pauseQueue");
     if (forMs === undefined || !Number.isSafeInteger(forMs) || forMs < 1) {
-      throw new RangeError(
-        `Cannot pause queue ${this.queue}: forMs is ${String(forMs)}; give whole milliseconds from 1 on`,
-      );
+      const time = asGiven(options, "forMs").map(String).join(" is ");
+      throw new RangeError(`Cannot pause queue ${this.queue}: ${time}; give whole milliseconds from 1 on`);
     }
     this.spending?.countRequest(true);
     await this.#context.pause(forMs);

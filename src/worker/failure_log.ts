@@ -55,7 +55,7 @@ export class FailureLog {
       case "blocked":
         return this.#log(
           "warn",
-          "The event loop was blocked, so leases could not be renewed. Compute in a thread or in smaller steps, or raise leaseMs",
+          "The event loop was blocked, so leases could not be renewed. Compute in a thread or in smaller steps, or raise lease",
           {
             queue: event.queue,
             job: event.jobId,

@@ -42,7 +42,7 @@ describe("renew: false", () => {
   test("lets no job wait for a slot, or plan to outlast its lease", () => {
     expect(resolved({ renew: false })).toMatchObject({ renew: false, prefetch: 1, claimAhead: false });
     expect(() => resolved({ renew: false, prefetch: 2 })).toThrow("Set prefetch to 1");
-    expect(() => resolved({ renew: false, timeoutMs: 30_000 })).toThrow("Raise leaseMs");
+    expect(() => resolved({ renew: false, timeoutMs: 30_000 })).toThrow("Raise lease,");
   });
 });
 

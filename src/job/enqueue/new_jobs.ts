@@ -38,7 +38,7 @@ import { storedId } from "../../names.ts";
 import type { Platform } from "../../platform.ts";
 import { ignoreRejection, isPromise } from "../../util/async.ts";
 import { type DurationNames, inMilliseconds } from "../../util/duration.ts";
-import { invalid, isRecord, oneOf, options, validate, whole } from "../../util/validate.ts";
+import { asGiven, invalid, isRecord, oneOf, options, validate, whole } from "../../util/validate.ts";
 import { listedJob } from "../list/entries.ts";
 import { APP_HEADERS, type JobHeaders, storedHeaders } from "./headers.ts";
 
@@ -197,6 +197,7 @@ export function toNewJobs(
     const dueAt = dueTimeOf(job, purpose);
     if (dueAt !== undefined) now ||= platform.wallNow();
     const timed = dueAt === undefined ? job : { ...job, delay: Math.max(0, Math.ceil(dueAt - now)) };
+    const given = inMilliseconds(withAppHeaders(timed, inherited), JOB_DURATIONS, purpose);
     const {
       id,
       unique = "untilDone",
@@ -208,17 +209,20 @@ export function toNewJobs(
       delayMs = 0,
       maxDelayMs,
       expiresMs,
-    } = validate(JOB, inMilliseconds(withAppHeaders(timed, inherited), JOB_DURATIONS, purpose), purpose);
+    } = validate(JOB, given, purpose);
     if (dueAt !== undefined && delayMs >= (expiresMs ?? Infinity))
       throw invalid(
-        "expires",
-        expiresMs,
+        ...asGiven(given, "expiresMs"),
         purpose,
         "it counts from now, so the job would expire before its date",
       );
     if (dueAt !== undefined) headers[DUE_HEADER] = String(dueAt);
     else if (delayMs > TIMESTAMPS.from && delayMs < TIMESTAMPS.to)
-      throw invalid("delay", delayMs, purpose, "it looks like a timestamp. Pass a Date or a duration");
+      throw invalid(
+        ...asGiven(given, "delayMs"),
+        purpose,
+        "it looks like a timestamp. Pass a Date or a duration",
+      );
     const isRun = hasWorkflow || tags.length > 0;
     if (tags.length > 0) {
       if (hasPlainHandler(queue))
@@ -234,22 +238,20 @@ export function toNewJobs(
     if (maxDelayMs !== undefined) {
       if (unique !== "latest" || (dueAt ?? delayMs) === 0 || delayMs > maxDelayMs)
         throw invalid(
-          "maxDelay",
-          maxDelayMs,
+          ...asGiven(given, "maxDelayMs"),
           purpose,
           'it needs unique: "latest", and a delay that is no longer',
         );
       if (!findsJobs)
         throw invalid(
-          "maxDelay",
-          maxDelayMs,
+          ...asGiven(given, "maxDelayMs"),
           purpose,
           "only a producer can find the job that waits. Use its enqueue",
         );
       headers[DEADLINE_HEADER] = String(Math.floor(platform.wallNow()) + maxDelayMs);
     }
     if (key !== undefined) mustSupport(broker, "keys", "key", purpose);
-    if (delayMs > 0) mustSupport(broker, "delay", "delayMs", purpose);
+    if (delayMs > 0) mustSupport(broker, "delay", "delay", purpose);
     if (priority !== "normal") mustSupport(broker, "priority", "priority", purpose);
     let raw: RawBody;
     try {

@@ -29,7 +29,7 @@ export type { DrainReport } from "./report.ts";
  *
  * @example
  * ```ts
- * const report = await drain(worker, { broker, platform, budget: { maxMs: 20_000 } });
+ * const report = await drain(worker, { broker, platform, budget: { maxTime: "20s" } });
  * ```
  *
  * @throws {InvalidOptionError} if an option is unknown or cannot be used.

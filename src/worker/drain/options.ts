@@ -9,6 +9,7 @@ import type { WorkerDefinition, WorkerQueue } from "../../define/worker.ts";
 import type { LogSink } from "../../log.ts";
 import type { DrainLimits, Spent } from "../../loop/budget/budget.ts";
 import type { Platform } from "../../platform.ts";
+import { type Duration, type DurationNames, inMilliseconds } from "../../util/duration.ts";
 import {
   callable,
   DEFINITION,
@@ -25,15 +26,23 @@ import type { WorkerLoopDeps } from "../queue_setup.ts";
 
 /** The limits of a drain. Default: those of one invocation on this platform. */
 export interface BudgetOptions {
-  /** Wall time, in milliseconds. */
+  /** Wall time, such as `"25s"`. */
+  readonly maxTime?: Duration | undefined;
+  /**
+   * Wall time, in milliseconds.
+   *
+   * @deprecated Use `maxTime`.
+   */
   readonly maxMs?: number | undefined;
   /** Requests of the broker and of `job.fetch` together. On Cloudflare Workers, every `fetch` counts. */
   readonly maxRequests?: number | undefined;
   readonly maxJobs?: number | undefined;
   /**
-   * The drain waits for rate-limited jobs and near retries that are due within this time of its start, in
-   * milliseconds. With 0 it never waits. Default: `maxMs` if you set it, otherwise 50 seconds.
+   * The drain waits for rate-limited jobs and near retries that are due within this time of its start.
+   * With 0 it never waits. Default: `maxTime` if you set it, otherwise 50 seconds.
    */
+  readonly maxWait?: Duration | undefined;
+  /** @deprecated Use `maxWait`. */
   readonly maxWaitMs?: number | undefined;
   /**
    * The processor time of one handler call, in milliseconds. The drain adds its own, and takes no more jobs
@@ -65,18 +74,27 @@ export interface DrainDeps {
 
 /** The budget options that the HTTP API also accepts. */
 export const BUDGET_LIMITS = {
-  maxMs: v.optional(whole(1)),
+  maxMs: v.optional(whole(1, undefined, "whole milliseconds")),
   maxRequests: v.optional(whole(1)),
   maxJobs: v.optional(whole(1)),
-  maxWaitMs: v.optional(whole(0)),
+  maxWaitMs: v.optional(whole(0, undefined, "whole milliseconds")),
 };
+export const BUDGET_DURATIONS: DurationNames = { maxTime: "maxMs", maxWait: "maxWaitMs" };
 
 export const JOB_COSTS = {
   cpuMsPerJob: v.optional(v.custom<number>((ms) => typeof ms === "number" && ms > 0, "milliseconds above 0")),
   requestsPerJob: v.optional(whole(0)),
 };
 
-export const BUDGET = options({ ...BUDGET_LIMITS, ...JOB_COSTS });
+const BUDGET = options({ ...BUDGET_LIMITS, ...JOB_COSTS });
+
+const WITH_BUDGET = options({ budget: v.optional(BUDGET, {}) });
+
+/** Checks a budget, and returns it with its times in milliseconds. Call before adding a host's defaults. */
+export function checkedBudget(budget: BudgetOptions | undefined, purpose = "to drain"): BudgetOptions {
+  return validate(WITH_BUDGET, inMilliseconds({ budget }, { budget: BUDGET_DURATIONS }, purpose), purpose)
+    .budget;
+}
 
 export const QUEUE_NAMES = v.optional(v.array(v.string("a queue's name"), "a list of queue names"));
 
@@ -86,7 +104,7 @@ const DEPS = options({
   on: v.optional(callable<EventListener>()),
   queues: QUEUE_NAMES,
   signal: v.optional(SIGNAL),
-  budget: v.optional(BUDGET, {}),
+  budget: v.optional(v.unknown()),
 });
 
 /** The default `maxWaitMs`. It ends before a cron that runs every minute starts the next drain. */
@@ -131,7 +149,8 @@ export function resolveDrainOptions(
   spent: Spent,
 ): { readonly queues: readonly WorkerQueue[]; readonly limits: DrainLimits } {
   validateValue("worker", DEFINITION, definition, "to drain");
-  const { budget } = validate(DEPS, deps, "to drain");
+  validate(DEPS, deps, "to drain");
+  const budget = checkedBudget(deps.budget);
   const queues = chosenQueues(definition, deps.queues);
   const limits = resolveBudget(budget, deps.platform);
   return { queues, limits: { ...limits, maxJobs: limits.maxJobs - spent.jobs } };

@@ -129,7 +129,7 @@ test("a dedupe window that JetStream does not support is refused by name, and le
       .queue(name, { ...LONG, dedupeWindowMs })
       .open();
     expect(await messageOf(opened)).toStartWith(
-      `Cannot open queue ${name}: dedupeWindowMs is ${dedupeWindowMs}; `,
+      `Cannot open queue ${name}: dedupeWindow is ${dedupeWindowMs} ms; `,
     );
     const { streams } = await nats.operator.api<{ streams: string[] | null }>("STREAM.NAMES", {
       subject: `eddy.dead.${name}`,

@@ -154,7 +154,7 @@ describe("a single option", () => {
       [{ concurency: 4 }, 'Unknown option "concurency" for queue work. Did you mean "concurrency"?'],
       [{ retries: 4 }, 'Unknown option "retries" for queue work. Did you mean "maxAttempts"?'],
       [{ pollMs: { most: 5 } }, 'Unknown option "pollMs.most" for queue work. Use one of min, max'],
-      [{ backoff: { baseMS: 5 } }, 'Unknown option "backoff.baseMS" for queue work. Did you mean "baseMs"?'],
+      [{ backoff: { baseMS: 5 } }, 'Unknown option "backoff.baseMS" for queue work. Did you mean "base"?'],
     ] as const) {
       expect(() => resolve(options)).toThrow(message);
     }
@@ -192,7 +192,7 @@ describe("options that depend on each other", () => {
       () => resolve({ leaseMs: 10_000, requestTimeoutMs: 3_100 }),
       "requestTimeoutMs",
       "3100",
-      "Set requestTimeoutMs below 3083, or raise leaseMs",
+      "Set requestTimeoutMs below 3083, or raise lease",
     );
     expect(resolve({ leaseMs: 10_000, requestTimeoutMs: 3_082 }).settings.requestTimeoutMs).toBe(3_082);
   });
@@ -227,7 +227,7 @@ describe("options that depend on each other", () => {
       () => resolve({ backoff: { baseMs: 100, maxMs: 50 } }),
       "backoff.maxMs",
       "50",
-      "expected at least backoff.baseMs, which is 100",
+      "expected at least backoff.base, which is 100 ms",
     );
   });
 

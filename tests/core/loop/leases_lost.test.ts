@@ -211,7 +211,7 @@ describe("a handler that computes for longer than its lease", () => {
     expect(blocked).toMatchObject({ queue: "work", jobId: long as string, leaseMs: 30_000 });
     expect(Math.abs((blocked?.blockedMs ?? 0) - 35_000)).toBeLessThan(50);
     expect(others).toEqual([]);
-    const text = expect.stringMatching(/^The event loop was blocked.*raise leaseMs$/);
+    const text = expect.stringMatching(/^The event loop was blocked.*raise lease$/);
     const blockedMs = Math.round(blocked?.blockedMs ?? 0);
     expect(lines).toEqual([["warn", text, { queue: "work", job: long, blockedMs, leaseMs: 30_000 }]]);
   });

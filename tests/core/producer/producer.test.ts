@@ -116,7 +116,7 @@ describe("an id chosen by the caller", () => {
     const error = await failure(late);
     expect(error).toBeInstanceOf(TypeError);
     expect(error.message).toBe(
-      "Invalid delayMs 60001 for job 1 of queue reminders: the faulty broker forgets the job's id after 60000 ms. Shorten the delay, raise the queue's dedupeWindowMs, or leave out the id",
+      "Invalid delay of 60001 ms for job 1 of queue reminders: the faulty broker forgets the job's id after 60000 ms. Shorten the delay, raise the queue's dedupeWindow, or leave out the id",
     );
     await producer.enqueueMany(reminders, [
       { body: 1, delayMs: 60_001 },

@@ -163,7 +163,7 @@ describe("a worker and a drain", () => {
         [{ kind: "worker", queues: [] }, "Invalid worker (an object)"],
       ] as const) {
         expect(await refusal((world) => start(untyped(definition), world))).toBe(
-          `${is} ${purpose}: expected what defineWorker({ … }) returns`,
+          `${is} ${purpose}: expected a worker's definition. With createJobs, use the methods of jobs instead`,
         );
       }
     }
@@ -197,9 +197,9 @@ describe("a worker and a drain", () => {
       [{ queues: ["work", 5] }, "Invalid queues.1 5 to drain: expected a queue's name"],
       [
         { budget: null },
-        "Invalid budget null to drain: expected an object of maxMs, maxRequests, maxJobs, maxWaitMs, cpuMsPerJob, requestsPerJob",
+        "Invalid budget null to drain: expected an object of maxTime, maxRequests, maxJobs, maxWait, cpuMsPerJob, requestsPerJob",
       ],
-      [{ budget: { maxMS: 5 } }, 'Unknown option "budget.maxMS" to drain. Did you mean "maxMs"?'],
+      [{ budget: { maxMS: 5 } }, 'Unknown option "budget.maxMS" to drain. Did you mean "maxTime"?'],
     ] as const) {
       expect(
         await refusal(({ broker, platform }) => drain(worker, untyped({ broker, platform, ...wrong }))),
@@ -273,7 +273,7 @@ describe("a producer", () => {
       ],
       [
         (to) => to.enqueue(jobs, 1, untyped({ delayMS: 5 })),
-        'Unknown option "delayMS" for job 0 of queue jobs. Did you mean "delayMs"?',
+        'Unknown option "delayMS" for job 0 of queue jobs. Did you mean "delay"?',
       ],
       [(to) => to.enqueueMany(jobs, [untyped({})]), "Missing body for job 0 of queue jobs: expected "],
     ];

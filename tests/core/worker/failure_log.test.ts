@@ -37,7 +37,7 @@ describe("jobs", () => {
       ["error", "The job is now a dead letter", fields({ attempt: 2, ms: 4, error: "timeout" })],
       ["info", "The handler asked for a retry", fields({ attempt: 1, ms: 3, retryInMs: 60_000 })],
       ["warn", "The lease was lost; the job may run again", fields({ started: true })],
-      ["warn", expect.stringContaining("raise leaseMs"), fields({ blockedMs: 40_000, leaseMs: 30_000 })],
+      ["warn", expect.stringContaining("raise lease"), fields({ blockedMs: 40_000, leaseMs: 30_000 })],
       ["warn", expect.stringContaining("ignored its abort signal"), fields({})],
       ["warn", expect.stringContaining("last attempt"), fields({})],
     ]);

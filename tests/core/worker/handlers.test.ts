@@ -319,8 +319,8 @@ describe("job.retry and job.deadLetter", () => {
 
   test("retry: an unknown option throws too", async () => {
     for (const [options, text] of [
-      [{ delayMS: 5_000 }, /Unknown option "delayMS" to retry job \S+\. Did you mean "delayMs"\?$/],
-      [5_000, /Invalid options 5000 to retry job \S+: expected an object of delayMs, reason, free$/],
+      [{ delayMS: 5_000 }, /Unknown option "delayMS" to retry job \S+\. Did you mean "delay"\?$/],
+      [5_000, /Invalid options 5000 to retry job \S+: expected an object of delay, reason, free$/],
     ] as const) {
       const { dead } = await run((job) => job.retry(options as object), { maxAttempts: 1 });
       expect(dead[0]).toMatch(text);

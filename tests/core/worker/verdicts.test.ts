@@ -103,7 +103,7 @@ describe("verdicts", () => {
     ] as const) {
       for (const [timeout, error] of [
         [undefined, "ignored its aborted signal when the run ended"],
-        [new JobTimeoutError(500), "ran longer than its timeoutMs of 500, and ignored its aborted signal"],
+        [new JobTimeoutError(500), "ran longer than its timeout of 500 ms, and ignored its aborted signal"],
       ] as const) {
         const verdict = verdictOf({ kind: "ignored", delayMs: asked, timeout }, context);
         expect(verdict).toMatchObject({ kind: "retry", delayMs, error: expect.stringContaining(error) });

@@ -15,7 +15,7 @@ describe("an enqueue", () => {
     }
     const other = await post(app, JOBS, GOOD, { "Eddy-Colour": "red" });
     expect(other.json.error).toBe(
-      'Unknown option "eddy-colour". Use one of eddy-id, eddy-delay-ms, eddy-max-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags',
+      'Unknown option "eddy-colour". Use one of eddy-id, eddy-delay, eddy-max-delay, eddy-expires, eddy-priority, eddy-key, eddy-unique, eddy-tags',
     );
     expect((await ask(app, "/v1/queues/emails/ready")).json.jobs).toEqual([]);
   });
@@ -26,7 +26,7 @@ describe("an enqueue", () => {
       const answer = await post(app, `${JOBS}?${query}`, GOOD);
       expectRefusal(answer, 400, "invalid-option", "60000");
       expect(answer.json.error).toBe(
-        `Unknown parameter "${query.split("=")[0]}". A job's options are the headers eddy-id, eddy-delay-ms, eddy-max-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags and eddy-header-NAME`,
+        `Unknown parameter "${query.split("=")[0]}". A job's options are the headers eddy-id, eddy-delay, eddy-max-delay, eddy-expires, eddy-priority, eddy-key, eddy-unique, eddy-tags and eddy-header-NAME`,
       );
     }
     expect((await ask(app, "/v1/queues/emails/ready")).json.jobs).toEqual([]);
@@ -89,11 +89,11 @@ describe("redrive, clear and pause", () => {
       ["queues/emails/clear", '{"state":["ready"]}', 'Unknown option "state". Did you mean "states"?'],
       ["queues/emails/redrive", '{"id":"a"}', 'Unknown option "id". Did you mean "ids"?'],
       ["queues/emails/pause", '{"forMs":0}', "Invalid forMs: expected whole milliseconds, 1 or more"],
-      ["queues/emails/pause", '{"forMS":5}', 'Unknown option "forMS". Did you mean "forMs"?'],
+      ["queues/emails/pause", '{"forMS":5}', 'Unknown option "forMS". Did you mean "for"?'],
       [
         "drain",
         '{"jobs":1}',
-        'Unknown option "jobs". Use one of maxMs, maxRequests, maxJobs, maxWaitMs, queues',
+        'Unknown option "jobs". Use one of maxTime, maxRequests, maxJobs, maxWait, queues',
       ],
       ["drain", '{"maxJobs":"hush"}', "Invalid maxJobs: expected a whole number, 1 or more"],
     ]) {

@@ -174,7 +174,7 @@ describe("changing a queue", () => {
     }
     const refused = await pause(openApp({ broker: new Endless({ now: () => now }) }));
     expectRefusal(refused, 501, "not-supported");
-    expect(refused.json.error).toContain("does not support forMs");
+    expect(refused.json.error).toContain("does not support for,");
   });
 
   test("clear deletes only the given states", async () => {

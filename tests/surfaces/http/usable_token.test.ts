@@ -42,7 +42,7 @@ describe("a token with a space or a character outside printable ASCII", () => {
     for (const token of UNUSABLE) {
       const text = thrown(() => createApp({ broker: memoryBroker(), platform, requireToken: true, token }));
       expect(text).toBe(
-        "Invalid token (a string) for HTTP (EDDY_HTTP_TOKEN): expected printable ASCII without spaces",
+        "Invalid token (a string) for HTTP (EDDY_TOKEN or EDDY_HTTP_TOKEN): expected printable ASCII without spaces",
       );
       expect(text).not.toMatch(/h.sh/);
     }

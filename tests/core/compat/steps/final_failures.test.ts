@@ -152,7 +152,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
         for (let minutes = 0; minutes < 5; minutes++) await after();
         const job = await after();
         expect([job?.state, seen.length]).toEqual(["dead", own * redrives]);
-        expect(job?.failure?.message).toContain("timeoutMs of 100");
+        expect(job?.failure?.message).toContain("timeout of 100 ms");
         await producer.runNow(parents, "p");
       }
     });

@@ -120,7 +120,7 @@ function exampleOf(method: string, path: string, hasBody: boolean): string {
   const options = [method === "GET" ? "" : `-X ${method}`, hasBody ? "-d '{}'" : ""]
     .filter(Boolean)
     .join(" ");
-  return `curl ${options}${options === "" ? "" : " "}'${url}' -H "Authorization: Bearer $EDDY_HTTP_TOKEN"`;
+  return `curl ${options}${options === "" ? "" : " "}'${url}' -H "Authorization: Bearer $EDDY_TOKEN"`;
 }
 
 function Parameters({ parameters }: { readonly parameters: readonly Parameter[] }) {

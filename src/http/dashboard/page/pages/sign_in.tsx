@@ -46,8 +46,8 @@ export function SignInPage({ wasRefused }: { readonly wasRefused: boolean }): JS
           Sign in
         </button>
         <p id="hint">
-          The value of <code>EDDY_HTTP_TOKEN</code>, or of <code>EDDY_HTTP_READ_TOKEN</code> to only look. It
-          stays in this tab.
+          The value of <code>EDDY_TOKEN</code> or <code>EDDY_HTTP_TOKEN</code>, or of{" "}
+          <code>EDDY_HTTP_READ_TOKEN</code> to only look. It stays in this tab.
         </p>
       </form>
     </main>
