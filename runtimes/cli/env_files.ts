@@ -19,6 +19,8 @@ export const ENV_FLAGS = {
 } as const satisfies Flags;
 
 const DEFAULT_FILES = [".env", ".env.local"];
+/** The error of a file that is loaded all the same. */
+const NOT_UTF8 = Symbol();
 
 export interface EnvFiles {
   /** The files that were looked for. They need not exist. */
@@ -48,6 +50,8 @@ export async function loadEnvFiles(
   const defaults = hasNoDefaults || hasRuntimeFlag ? [] : (shell.preloadedEnvFiles ?? DEFAULT_FILES);
   const paths = named.length > 0 ? named : defaults.filter((path) => permits("read", path));
   const written = await readAll(paths, (path, error) => {
+    if (error === NOT_UTF8)
+      return io.err(`${path} is not valid UTF-8, so some of its letters are lost. Save it as UTF-8`);
     const code = systemCodeOf(error);
     if ((error as Error).name === "NotCapable") throw error;
     if (named.length > 0) throw new UsageError(`Invalid --env-file: cannot read ${path} (${code})`);
@@ -103,7 +107,10 @@ async function readAll(
       continue;
     }
     const { default: dotenv } = await import("dotenv");
-    Object.assign(written, dotenv.parse(new TextDecoder(encodingOf(bytes)).decode(bytes)));
+    const variables = dotenv.parse(new TextDecoder(encodingOf(bytes)).decode(bytes));
+    // A comment in another encoding does no harm.
+    if (Object.values(variables).some((value) => value.includes("\ufffd"))) onError(path, NOT_UTF8);
+    Object.assign(written, variables);
   }
   return written;
 }

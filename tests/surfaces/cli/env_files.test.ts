@@ -42,6 +42,15 @@ describe.each([...RUNTIMES])("on %s", (runtime) => {
     expect(err).not.toContain("sword");
   });
 
+  test("a value in Windows-1252 gets a warning", async () => {
+    await using folder = await scratch({ ".env": Buffer.from("A=Müller", "latin1") });
+    await using command = new RunningCommand([...START[runtime], "stats", "--broker=memory:"], {
+      cwd: folder.path,
+    });
+    const { code, err } = await command.ended();
+    expect([code, err]).toEqual([0, expect.stringMatching(/^\.env is not valid UTF-8/)]);
+  });
+
   test("a folder called .env is skipped", async () => {
     expect(await seen({ ".env/python": "", ".env.local": "A=1" })).toEqual(["1", null, null]);
   });
