@@ -16,7 +16,7 @@ export default defineQueueCommand({
   summary: "Requeue dead letters",
   about: `Requeues the dead letters with these IDs, or the oldest ones. Their attempts start again from 0. A run that started
 anything after its failure, such as an undo, stays a dead letter and is named on standard error. Use \`restart\` for it.`,
-  exits: { 1: `an ID is not a dead letter or is refused, or the command ${FAILED_HELP}` },
+  exits: { 1: `an ID is not a dead letter, a run is refused, or the command ${FAILED_HELP}` },
   isForWholeQueue: true,
   flags: {
     limit: {
@@ -45,7 +45,7 @@ anything after its failure, such as an undo, stays a dead letter and is named on
       );
       report(refused);
       print(`Requeued ${counted(redriven, "job")}`, { redriven, refused });
-      return 0;
+      return refused ? 1 : 0;
     }
     const { redriven, absent, refused } = await queue.redrive(rest);
     for (const id of absent) io.err(`"${printable(id)}" is not a dead letter`);
