@@ -137,7 +137,7 @@ export function jobsOn<Own extends Host>(
     const producer = lazyProducer((...call) => store().produce(...call), onEnqueued, settings.headers, wakes);
     const edit = async <T>(call: (schedules: ScheduleMethods) => Promise<T>): Promise<T> => {
       const { manage } = managing(settings.hasWorker ? worker().schedules : settings.schedules);
-      return await store().withPorts((ports) => call(manage(ports)));
+      return await store().withPorts((ports) => call(manage({ ...ports, log: settings.log })));
     };
     const plan: typeof edit = async (call) => {
       const result = await edit(call);

@@ -115,6 +115,7 @@ export interface Settings
   extends Required<
     Pick<JobsOptions, "broker" | "streamSecret" | "plan" | "budget" | "patchFetch" | "timelines">
   > {
+  readonly log: JobsOptions["log"];
   readonly hasWorker: boolean;
   readonly headers: AppHeaders | undefined;
   readonly schedules: JobsOptions["schedules"];
@@ -198,6 +199,7 @@ export function resolveSettings(
   const headers = headersOption && new AppHeaders(headersOption, newContext());
   return {
     headers,
+    log: given.log,
     schedules: given.schedules,
     waker: wake && new Waker(wake, harmless(given.log ?? consoleLog), onError),
     broker: broker || undefined,

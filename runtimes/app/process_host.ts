@@ -123,13 +123,13 @@ export function processHost(settings: Settings): ProcessHost {
 }
 
 async function openSession(
-  { broker, partition, budget }: Settings,
+  { broker, partition, budget, log }: Settings,
   worker: () => WorkerDefinition,
 ): Promise<Session> {
   const { platform, openBroker } = detectRuntime();
   if (typeof broker === "function") {
     const connection = await sharedConnection(broker, async () => broker(process.env, platform));
-    return new Session(connection, platform, worker, budget);
+    return new Session(connection, platform, worker, budget, log);
   }
   const spec = brokerSpec(broker, variablesIn(partition, process.env));
   const host = spec.kind === "sqlite" || spec.kind === "memory" ? hostWithoutDisk() : undefined;
@@ -142,7 +142,7 @@ async function openSession(
   const warning = broker === undefined && spec.kind === "sqlite" ? unloadedBrokerWarning() : undefined;
   if (warning !== undefined) logOf(worker)("warn", warning, {});
   const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
-  return new Session(connection, platform, worker, budget);
+  return new Session(connection, platform, worker, budget, log);
 }
 
 function logOf(worker: () => WorkerDefinition): LogSink {

@@ -7,6 +7,7 @@ import type { Broker } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { EnqueueError, isEddyError } from "../../src/errors.ts";
 import type { DrainFunction } from "../../src/partitions/drains.ts";
+import type { LogSink } from "../../src/log.ts";
 import type { Platform } from "../../src/platform.ts";
 import { Producer } from "../../src/producer/producer.ts";
 import {
@@ -30,6 +31,7 @@ export class Session {
   readonly #connection: SharedConnection;
   readonly #definition: () => WorkerDefinition;
   readonly #costs: BudgetOptions;
+  readonly #log: LogSink | undefined;
   /** By the queues that they drain. */
   readonly #background = new Map<string, BackgroundDrains>();
   readonly #stop = new AbortController();
@@ -43,12 +45,14 @@ export class Session {
     platform: Platform,
     definition: () => WorkerDefinition,
     costs: BudgetOptions,
+    log?: LogSink,
   ) {
     this.#connection = connection;
     this.#definition = definition;
     this.#costs = costs;
+    this.#log = log;
     this.ports = { broker: connection.broker, platform };
-    this.producer = new Producer(this.ports);
+    this.producer = new Producer({ ...this.ports, log: this.#log });
   }
 
   get stopping(): AbortSignal {
@@ -74,7 +78,7 @@ export class Session {
    * calls. Opening it again checks the broker anew, so a cause that remains is still refused.
    */
   reopen(): void {
-    this.producer = new Producer(this.ports);
+    this.producer = new Producer({ ...this.ports, log: this.#log });
   }
 
   async drain(

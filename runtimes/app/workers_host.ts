@@ -80,7 +80,7 @@ export function workersHost(
     const { promise: producer, resolve, reject } = Promise.withResolvers<Producer>();
     // Connecting takes at least the microtask below, so the list is complete by then.
     withPorts(async (ports) => {
-      resolve(new Producer(ports));
+      resolve(new Producer({ ...ports, log: settings.log }));
       await Promise.allSettled(calls);
       if (hasWorker) ports.platform.keepAlive(invocations.addSchedules(env, ports.platform));
     }).catch(reject);

@@ -166,7 +166,10 @@ function withSteps(
 
 /** Runs jobs only when the test or the app waits for that, and never in the background. */
 function testHost(ports: Ports, worker: WorkerDefinition, result: TestWorker["result"]): Host {
-  const producer: Producer = Object.assign(new Producer(ports), { with: () => producer, result });
+  const producer: Producer = Object.assign(new Producer({ ...ports, log: worker.log }), {
+    with: () => producer,
+    result,
+  });
   const drainNow: Host["drain"] = (given = {}) =>
     drain(worker, { ...given, ...ports, budget: { ...given.budget, maxWaitMs: 0 } });
   return {

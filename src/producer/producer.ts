@@ -45,6 +45,7 @@ import type { BulkAction, BulkResult, RunPage } from "../job/list/types.ts";
 import { type PausedKey, pausedKeys, pauseKey, resumeKey } from "../job/paused_keys/changes.ts";
 import type { Signalled } from "../job/waits/signal.ts";
 import { shownId } from "../names.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
 import { isPromise, withDeadline } from "../util/async.ts";
@@ -82,15 +83,22 @@ export interface ProducerDeps {
   readonly platform: Platform;
   /** The longest request to the broker, in milliseconds. Default 5,000. */
   readonly requestTimeoutMs?: number | undefined;
+  /** @internal Receives the warnings about bodies. Default: the platform's. */
+  readonly log?: LogSink | undefined;
 }
 
-const PRODUCER = options({ ...PORTS, requestTimeoutMs: v.optional(milliseconds(1), 5_000) });
+const PRODUCER = options({
+  ...PORTS,
+  requestTimeoutMs: v.optional(milliseconds(1), 5_000),
+  log: v.optional(v.unknown()),
+});
 
 /** Enqueues, finds and manages the jobs of one broker. `createJobs` offers each of its methods. */
 export class Producer {
   readonly #broker: Broker;
   readonly #platform: Platform;
   readonly #requestTimeoutMs: number;
+  readonly #log: LogSink | undefined;
   readonly #queues: OpenQueues;
   readonly #existing: OpenQueues;
   readonly #jobs: SingleJobs;
@@ -106,6 +114,7 @@ export class Producer {
     this.#broker = broker;
     this.#platform = platform;
     this.#requestTimeoutMs = requestTimeoutMs;
+    this.#log = deps.log;
     this.#requestIds = new NumberedIds(platform.randomId());
     this.#queues = new OpenQueues({ broker, platform, requestTimeoutMs, create: true });
     // Looking for a job creates no queue.
@@ -133,7 +142,8 @@ export class Producer {
       const why = `The ${this.#broker.name} broker cannot enqueue within your transaction`;
       throw new NotSupportedError(`${why}. Use the Postgres broker, or enqueueSync with SQLite`);
     }
-    return new Producer({ broker, platform: this.#platform, requestTimeoutMs: this.#requestTimeoutMs });
+    const requestTimeoutMs = this.#requestTimeoutMs;
+    return new Producer({ broker, platform: this.#platform, requestTimeoutMs, log: this.#log });
   }
 
   /**
@@ -494,7 +504,7 @@ export class Producer {
   }
 
   get #target() {
-    return { broker: this.#broker, platform: this.#platform, findsJobs: true };
+    return { broker: this.#broker, platform: this.#platform, log: this.#log, findsJobs: true };
   }
 
   /** Sends jobs that were checked, in as few requests as the limits allow. */

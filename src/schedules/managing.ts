@@ -8,11 +8,12 @@ import type { Broker } from "../broker.ts";
 import type { QueueName, QueueRef } from "../define/enqueue_options.ts";
 import type { Pattern, WorkerSchedules } from "../define/schedule.ts";
 import { NotSupportedError } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import type { ScheduleDetails } from "./details.ts";
 import type { Schedule } from "./options.ts";
 
-type Ports = { readonly broker: Broker; readonly platform: Platform };
+type Ports = { readonly broker: Broker; readonly platform: Platform; readonly log?: LogSink | undefined };
 
 /** Schedules at run time. `pause`, `resume` and `remove` return false if there is none of that name. */
 export interface ScheduleMethods
