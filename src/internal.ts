@@ -101,7 +101,7 @@ export {
 } from "./job/groups/lookup.ts";
 export { limitedKeys, limitKey } from "./job/key_limits.ts";
 export { FOR_MS, pausedKeys, pauseKey, resumeKey } from "./job/paused_keys/changes.ts";
-export { clearQueue, countJobs, pauseQueue } from "./producer/queue_control.ts";
+export { CLEARED_STATE, JOB_STATES, clearQueue, countJobs, pauseQueue } from "./producer/queue_control.ts";
 export {
   MAX_REDRIVEN,
   type Redriven,

@@ -28,6 +28,8 @@ export type Flag =
   | {
       readonly kind: "choice";
       readonly of: readonly string[];
+      /** Other names for these choices, which the help leaves out. */
+      readonly alsoTakes?: readonly string[];
       readonly default?: string;
       readonly help: string;
     }
@@ -177,7 +179,9 @@ function readValue(name: string, flag: Flag, given: readonly string[] | undefine
     return checkFlag(name, wholeText(flag.least, undefined, `a whole number of ${flag.unit}`), text);
   }
   if (flag.kind === "duration") return checkFlag(name, DURATION, text);
-  return flag.kind === "choice" ? checkFlag(name, oneOf(flag.of), text) : text;
+  return flag.kind !== "choice" || flag.alsoTakes?.includes(text)
+    ? text
+    : checkFlag(name, oneOf(flag.of), text);
 }
 
 /**

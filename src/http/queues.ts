@@ -4,45 +4,9 @@
  * @module
  */
 
-import { Hono } from "hono/tiny";
-import * as v from "valibot";
 import type { BrokerQueue, JobState, QueueSizes } from "../broker.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
-import {
-  activityOf,
-  type ControlTarget,
-  clearQueue,
-  countJobs,
-  FOR_MS,
-  firstLines,
-  ID,
-  KEY_LIMIT,
-  LIMIT_DURATIONS,
-  LIMITS,
-  limitedKeys,
-  limitKey,
-  listedJob,
-  listedPage,
-  MAX_MINUTES,
-  MAX_REDRIVEN,
-  mustSupport,
-  PAGE_CURSOR,
-  pausedKeys,
-  pauseKey,
-  pauseQueue,
-  peekJobs,
-  type QueueActivity,
-  type QueueReading,
-  type Redriven,
-  redriveByIds,
-  redriveOldest,
-  resumeKey,
-  type StoredHistory,
-  suspicionsOf,
-  TROUBLES,
-  type TroubledRuns,
-  troubledRuns,
-} from "../internal.ts";
+import { CLEARED_STATE, FOR_MS, ID, JOB_STATES, KEY_LIMIT, LIMITS, LIMIT_DURATIONS, MAX_MINUTES, MAX_REDRIVEN, PAGE_CURSOR, TROUBLES, activityOf, clearQueue, countJobs, firstLines, limitKey, limitedKeys, listedJob, listedPage, mustSupport, pauseKey, pauseQueue, pausedKeys, peekJobs, redriveByIds, redriveOldest, resumeKey, suspicionsOf, troubledRuns, type ControlTarget, type QueueActivity, type QueueReading, type Redriven, type StoredHistory, type TroubledRuns } from "../internal.ts";
 import type { QueueStats, RunningWorker } from "../mod.ts";
 import type { Platform } from "../platform.ts";
 import { searchFor } from "../util/search.ts";
@@ -50,19 +14,11 @@ import { oneOf, options, whole, wholeText } from "../util/validate.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
-import {
-  assertNoParameters,
-  brokerRefusal,
-  CHANGE_METHODS,
-  jsonOptionsOf,
-  parametersOf,
-  READ_METHODS,
-  Refusal,
-  refuseOtherMethods,
-  withDurations,
-} from "./request.ts";
+import { CHANGE_METHODS, READ_METHODS, Refusal, assertNoParameters, brokerRefusal, jsonOptionsOf, parametersOf, refuseOtherMethods, withDurations } from "./request.ts";
 import { readWithinLimit } from "./request_limit.ts";
 import type { ReportHistory } from "./stored_history.ts";
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
 
 export const QUEUES_PARAMETERS = options({
   cursor: v.optional(wholeText(0), "0"),
@@ -91,8 +47,8 @@ export const REDRIVE_OPTIONS = options({
 });
 export const CLEAR_OPTIONS = options({
   states: v.pipe(
-    v.array(oneOf(["ready", "delayed", "dead", "done"]), 'a list of "ready", "delayed", "dead" and "done"'),
-    v.minLength(1, 'at least one of "ready", "delayed", "dead" and "done"'),
+    v.array(CLEARED_STATE, 'a list of "ready", "delayed", "failed" and "done"'),
+    v.minLength(1, 'at least one of "ready", "delayed", "failed" and "done"'),
   ),
 });
 export const PAUSE_OPTIONS = options({ forMs: FOR_MS, key: v.optional(ID) });
@@ -210,9 +166,9 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   });
   refuseOtherMethods(routes, "/queues/:queue/counts", READ_METHODS);
 
-  const peekPath = "/queues/:queue/:state{ready|delayed|held|dead|done}";
+  const peekPath = "/queues/:queue/:state{ready|delayed|running|failed|done|held|dead}";
   routes.get(peekPath, async (c) => {
-    const state = c.req.param("state") as JobState;
+    const state = JOB_STATES[c.req.param("state") as JobState];
     const { limit, bodies, search, newest, key, cursor } = parametersOf(c, PEEK_PARAMETERS);
     const target = await registry.target(c.req.param("queue") ?? "");
     const { queue } = target;

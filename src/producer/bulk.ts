@@ -193,13 +193,13 @@ function isListed({ isWorkflow }: ControlTarget, job: PeekedJob): boolean {
 /** Returns no states if only runs can match. */
 export function searchedStates(
   action: BulkAction,
-  { key, tag, step, error, notUndone, state }: Omit<RunFilter, "queue" | "since" | "until">,
+  { key, tag, step, error, notUndone, state }: Partial<Record<keyof RunFilter, unknown>>,
 ): JobState[] {
   if (key === undefined || (tag ?? step ?? error ?? notUndone) !== undefined) return [];
   const all = SEARCHES[action] ?? [];
   return state === undefined
     ? [...all]
-    : [...new Set(all)].filter((one) => one === Reflect.get(JOB_STATES, state));
+    : [...new Set(all)].filter((one) => one === Reflect.get(JOB_STATES, String(state)));
 }
 
 async function lastDeath(target: ControlTarget): Promise<number> {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import * as v from "valibot";
 import type { BrokerQueue, ClearedState, JobState } from "../broker.ts";
 import { notSupported } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
@@ -20,10 +21,11 @@ export interface QueueCounts {
   readonly failed: number;
 }
 
-export type CountedState = keyof QueueCounts | "done";
+/** A job's own `state` is accepted too: `held` means `running`, and `dead` means `failed`. */
+export type CountedState = keyof QueueCounts | JobState;
 
 export interface ClearOptions {
-  readonly state: Exclude<CountedState, "running"> | readonly Exclude<CountedState, "running">[];
+  readonly state: ClearedState | "failed" | readonly (ClearedState | "failed")[];
 }
 
 export interface RedriveOptions {
@@ -39,7 +41,15 @@ export const JOB_STATES: Readonly<Record<CountedState, JobState>> = {
   running: "held",
   failed: "dead",
   done: "done",
+  held: "held",
+  dead: "dead",
 };
+
+/** The schema of a state that can be cleared. */
+export const CLEARED_STATE = v.picklist(
+  ["ready", "delayed", "failed", "done", "dead"],
+  'one of "ready", "delayed", "failed", "done"',
+);
 
 type Method = "sizes" | "peek" | "clear" | "redrive" | "pause" | "resume" | "cancel" | "find" | "deleteDead";
 
@@ -58,7 +68,11 @@ export async function countJobs(target: ControlTarget): Promise<QueueCounts> {
 }
 
 /** Returns the number of deleted jobs. */
-export async function clearQueue(target: ControlTarget, states: readonly ClearedState[]): Promise<number> {
+export async function clearQueue(
+  target: ControlTarget,
+  given: readonly (ClearedState | "failed")[],
+): Promise<number> {
+  const states = [...new Set(given.map((state) => JOB_STATES[state] as ClearedState))];
   const queue = able(target, "clear");
   await rescueSchedules(target.queue, target.platform, states);
   const others = await queuesOfChildren(target, states);

@@ -4,6 +4,7 @@
  * @module
  */
 import * as v from "valibot";
+import type { JobState } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { isWorkflow } from "../define/handler_kinds.ts";
 import type { ControlTarget } from "../job/control_target.ts";
@@ -21,7 +22,9 @@ import { CURSOR, FILTER, hasNoRuns, listRuns } from "../workflow/list/list.ts";
 import { actOnPage, BULK_CURSOR } from "./bulk.ts";
 
 /** Selects runs. A run must match all fields, and texts must be equal. */
-export interface RunQuery extends Omit<RunFilter, "queue" | "since" | "until"> {
+export interface RunQuery extends Omit<RunFilter, "queue" | "state" | "since" | "until"> {
+  /** A job's own `state` is accepted too: `held` means `running`, and `dead` means `failed`. */
+  readonly state?: RunFilter["state"] | JobState;
   /** One or more workflows. Default: those of `createJobs`, or else all queues of the broker. */
   readonly queue?: QueueName | readonly QueueName[] | undefined;
   /** Only runs that were enqueued or restarted at this time or later. A number is Unix milliseconds. */

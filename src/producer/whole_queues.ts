@@ -4,7 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import type { ClearedState, RawBody } from "../broker.ts";
+import type { RawBody } from "../broker.ts";
 import { decodeBody } from "../define/body.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import { describeThrown, InvalidOptionError } from "../errors.ts";
@@ -12,9 +12,10 @@ import type { ControlTarget } from "../job/control_target.ts";
 import { ID } from "../job/enqueue/new_jobs.ts";
 import { FOR_MS } from "../job/paused_keys/changes.ts";
 import { inMilliseconds } from "../util/duration.ts";
-import { invalid, oneOf, options, validate, validateValue, whole } from "../util/validate.ts";
+import { invalid, options, validate, validateValue, whole } from "../util/validate.ts";
 import { PAGE_CURSOR, pageOfJobs } from "./job_pages.ts";
 import {
+  CLEARED_STATE,
   type ClearOptions,
   type CountedState,
   clearQueue,
@@ -41,9 +42,11 @@ export interface JobPage<Body, Details = JobDetails> {
   readonly cursor?: string;
 }
 
-const CLEARED = ["ready", "delayed", "failed", "done"] as const;
 const PEEK = options({
-  state: oneOf([...CLEARED, "running"]),
+  state: v.picklist(
+    Object.keys(JOB_STATES) as CountedState[],
+    'one of "ready", "delayed", "failed", "done", "running"',
+  ),
   key: v.optional(ID),
   limit: v.optional(whole(1, 1_000), 50),
   cursor: PAGE_CURSOR,
@@ -76,7 +79,7 @@ export function clearStates(target: ControlTarget, given: ClearOptions): Promise
   const states = [validate(CLEAR, given, purpose).state].flat();
   return clearQueue(
     target,
-    states.map((one) => JOB_STATES[validateValue("state", oneOf(CLEARED), one, purpose)] as ClearedState),
+    states.map((one) => validateValue("state", CLEARED_STATE, one, purpose)),
   );
 }
 

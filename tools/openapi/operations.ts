@@ -69,7 +69,7 @@ export const PATH_PARAMETERS: Readonly<Record<string, v.GenericSchema>> = {
   group: GROUP_ID,
   signal: ID,
   message: ID,
-  state: response.STATE,
+  state: v.picklist([...response.STATE.options, "running", "failed"]),
   name: v.pipe(v.string(), v.minLength(1)),
 };
 
@@ -345,7 +345,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "GET /v1/queues/{queue}/{state}": {
     id: "listJobs",
     tag: "Jobs",
-    summary: "Returns the jobs that are `ready`, `delayed`, `held` (running), `dead` or `done`",
+    summary:
+      "Returns the jobs that are `ready`, `delayed`, `running` (or `held`), `failed` (or `dead`) or `done`",
     description:
       "`search` looks in ids, keys and errors, and ignores case. `newest` puts the newest dead letters first. Instead of these two, you can pass `key` for the jobs of exactly that key, and `cursor` for pages. Send an empty `cursor` first, and then the one from each response.",
     parameters: PEEK_PARAMETERS,

@@ -17,9 +17,10 @@ export default defineQueueCommand({
   flags: {
     state: {
       kind: "choice",
-      of: ["ready", "delayed", "running", "failed", "done", "held", "dead"],
+      of: ["ready", "delayed", "running", "failed", "done"],
+      alsoTakes: ["held", "dead"],
       default: "ready",
-      help: "the jobs to show; held is running, and dead is failed",
+      help: "the jobs to show",
     },
     ...PEEK_FLAGS,
   },

@@ -5,13 +5,13 @@
  */
 
 import { FILTER, STATUSES } from "../../../src/internal.ts";
-import type { RunFilter, Status } from "../../../src/mod.ts";
+import type { RunFilter } from "../../../src/mod.ts";
 import { parseDuration } from "../../../src/util/parse_duration.ts";
 import { checkFlag, type Flags, type FlagValues, UsageError } from "../flags.ts";
 import { shortened } from "../printable.ts";
 
 export const FILTER_FLAGS = {
-  state: { kind: "choice", of: STATUSES, help: "only runs in this state" },
+  state: { kind: "choice", of: STATUSES, alsoTakes: ["held", "dead"], help: "only runs in this state" },
   tag: { kind: "text", value: "TAG", help: "only runs with this tag" },
   key: { kind: "text", value: "KEY", help: "only runs with this key" },
   step: {
@@ -38,7 +38,8 @@ export function readFilter(flags: FlagValues<typeof FILTER_FLAGS>, now: number):
   if (since !== undefined && until !== undefined && since >= until)
     throw new UsageError("--since must be earlier than --until");
   const notUndone = flags["not-undone"] || undefined;
-  return { state: flags.state as Status | undefined, tag, key, step, error, notUndone, since, until };
+  const state = checkFlag("state", FILTER.state, flags.state);
+  return { state, tag, key, step, error, notUndone, since, until };
 }
 
 /** True if a time is a duration ago, so that it means another time whenever it is read. */

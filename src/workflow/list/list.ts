@@ -29,7 +29,7 @@ import {
   withoutTurn,
 } from "../../job/list/types.ts";
 import { isRun, readSaved } from "../../job/saved.ts";
-import { STATUSES } from "../../job/status.ts";
+import { STATUSES, statusOf } from "../../job/status.ts";
 import { offers, supports } from "../../port/capabilities.ts";
 import { errorLine } from "../../root_cause.ts";
 import { oneOf, whole } from "../../util/validate.ts";
@@ -41,9 +41,15 @@ const TEXT = v.optional(
 );
 const CURSOR_HELP = "the cursor of the page before";
 const TIME = v.optional(whole(0, undefined, "Unix milliseconds"));
+/** Also takes the `state` of a run's job. */
+const STATE = v.pipe(
+  v.picklist([...STATUSES, "held", "dead"], oneOf(STATUSES).message),
+  v.transform((state) => (state === "held" || state === "dead" ? statusOf({ state }) : state)),
+  oneOf(STATUSES),
+);
 export const FILTER = {
   queue: TEXT,
-  state: v.optional(oneOf(STATUSES)),
+  state: v.optional(STATE),
   tag: TEXT,
   key: TEXT,
   step: TEXT,

@@ -80,11 +80,15 @@ describe("redrive, clear and pause", () => {
   test("with invalid options return the valid ones", async () => {
     const app = openApp();
     for (const [path, body, message] of [
-      ["queues/emails/clear", "", 'Missing states: expected a list of "ready", "delayed", "dead" and "done"'],
+      [
+        "queues/emails/clear",
+        "",
+        'Missing states: expected a list of "ready", "delayed", "failed" and "done"',
+      ],
       [
         "queues/emails/clear",
         '{"states":["redy"]}',
-        'Invalid states.0: expected one of "ready", "delayed", "dead", "done"',
+        'Invalid states.0: expected one of "ready", "delayed", "failed", "done"',
       ],
       ["queues/emails/clear", '{"state":["ready"]}', 'Unknown option "state". Did you mean "states"?'],
       ["queues/emails/redrive", '{"id":"a"}', 'Unknown option "id". Did you mean "ids"?'],
