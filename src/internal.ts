@@ -14,6 +14,7 @@ export { resolveWorker } from "./define/worker.ts";
 export { Producer } from "./producer/producer.ts";
 export { hostedDrain } from "./worker/drain/drain.ts";
 export { BUDGET_DURATIONS, BUDGET_LIMITS } from "./worker/drain/options.ts";
+export { outcomesOf } from "./worker/drain/report_words.ts";
 export { launchWorker } from "./worker/worker.ts";
 
 // Bodies and JSON

@@ -5,6 +5,7 @@
  */
 import type { Broker } from "../../../src/broker.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
+import { outcomesOf } from "../../../src/internal.ts";
 import { type DrainReport, drain, type EventListener, type WorkerDefinition } from "../../../src/mod.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { announceBroker } from "../broker_notice.ts";
@@ -232,32 +233,14 @@ const WHY = {
   signal: "A stop signal came",
 } as const;
 
-const ENDS = {
-  acked: "done",
-  retried: "to be tried again",
-  dead: "failed",
-  released: "returned to the queue",
-  cancelled: "cancelled",
-  lost: "lost to another worker",
-} as const;
-
 /** Returns the report as text: `Ran 3 jobs in 35 ms: 2 done, 1 failed. No ready jobs are left`. */
 export function readable(report: DrainReport): string {
-  const { jobs, abandoned, requests, ms, stopped } = report;
-  const ends = (Object.keys(ENDS) as (keyof typeof ENDS)[])
-    .filter((end) => report[end] > 0)
-    .map((end) => `${report[end]} ${ENDS[end]}`);
-  // They also count by their verdict.
-  if (abandoned > 0) ends.push(`${abandoned} abandoned in a handler`);
-  const { failedSteps, blocked, notUndone } = report;
-  if (failedSteps) ends.push(counted(failedSteps, "failed step"));
-  if (blocked) ends.push(`${blocked} blocked`);
-  if (notUndone) ends.push(`${counted(notUndone, "call")} not undone`);
+  const { jobs, requests, ms, stopped } = report;
   const cost = requests === 0 ? "" : ` with ${counted(requests, "request")}`;
   const ran = `Ran ${counted(jobs, "job")} in ${Math.round(ms)} ms${cost}`;
   const isHeldUp = stopped === "empty" && (report.leftReady ?? 0) > 0;
   const why = isHeldUp ? "No other job can start yet" : WHY[stopped];
-  return `${[ran, ends.join(", ")].filter(Boolean).join(": ")}. ${why}${left(report)}`;
+  return `${[ran, outcomesOf(report).join(", ")].filter(Boolean).join(": ")}. ${why}${left(report)}`;
 }
 
 function left(report: DrainReport): string {

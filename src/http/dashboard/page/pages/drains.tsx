@@ -4,8 +4,9 @@
  * @module
  */
 import type { JSX } from "preact";
+import { outcomesOf } from "../../../../worker/drain/report_words.ts";
 import type { DrainReport, History } from "../api.ts";
-import { average, clock, count, counted, duration, fromNow, isoTime } from "../format.ts";
+import { average, clock, counted, duration, fromNow, isoTime } from "../format.ts";
 
 const REASONS: Record<DrainReport["stopped"], string> = {
   empty: "The queues were empty",
@@ -25,6 +26,7 @@ export function DrainsPage(props: Pick<History, "drains" | "notKeptBy">): JSX.El
       <h1 tabIndex={-1}>Drains</h1>
       <p class="intro">
         A drain is a short run that ends before its time or its requests are used up, with every job settled.
+        A run of a workflow counts again after each wait.
       </p>
       {props.notKeptBy !== undefined ? (
         <p class="empty">
@@ -48,22 +50,11 @@ interface DrainProps extends DrainReport {
   readonly longestMs: number;
 }
 
-const OUTCOMES = [
-  ["acked", "done"],
-  ["retried", "retried"],
-  ["dead", "failed"],
-  ["released", "released"],
-  ["lost", "lost"],
-] as const;
+const OUTCOMES = ["acked", "retried", "dead", "released", "lost"] as const;
 
-const RUN_FAILURES = [
-  ["failedSteps", "failed in steps"],
-  ["blocked", "blocked"],
-  ["notUndone", "not undone"],
-] as const;
-
-function Drain({ at, longestMs, ms, jobs, requests, stopped, left, nextDueMs, ...report }: DrainProps) {
-  const total = OUTCOMES.reduce((sum, [name]) => sum + report[name], 0);
+function Drain({ at, longestMs, ...report }: DrainProps) {
+  const { ms, jobs, requests, stopped, left, nextDueMs } = report;
+  const total = OUTCOMES.reduce((sum, name) => sum + report[name], 0);
   return (
     <li>
       <time dateTime={isoTime(at)} title={clock(at)}>
@@ -74,16 +65,12 @@ function Drain({ at, longestMs, ms, jobs, requests, stopped, left, nextDueMs, ..
           {counted(jobs, "job")} in {duration(ms)}
         </h2>
         <div class="outcomes" aria-hidden="true" style={{ width: `${Math.max(2, (ms / longestMs) * 100)}%` }}>
-          {OUTCOMES.map(([name]) => (
+          {OUTCOMES.map((name) => (
             <i key={name} class={name} style={{ flexGrow: total === 0 ? 0 : report[name] }} />
           ))}
         </div>
         <p>
-          {OUTCOMES.filter(([name]) => report[name] > 0)
-            .map(([name, word]) => `${count(report[name])} ${word}`)
-            .concat(
-              RUN_FAILURES.flatMap(([name, word]) => (report[name] ? `${count(report[name])} ${word}` : [])),
-            )
+          {outcomesOf(report)
             .concat(counted(requests, "request"), jobs > 0 ? `${average(requests / jobs)} per job` : [])
             .join(" · ")}
         </p>
