@@ -117,6 +117,7 @@ export { managing } from "./schedules/managing.ts";
 // History and problems
 
 export {
+  type Remedy,
   MAX_RUNS,
   type Problem,
   type ProblemKind,

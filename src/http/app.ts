@@ -214,7 +214,8 @@ function assemble(
   app.use("/metrics", guarded);
   app.get("/v1/access", (c) => {
     assertNoParameters(c);
-    return c.json({ access: accessOf(c) });
+    const lacks = (["sizes", "rate", "limits", "keys"] as const).filter((one) => !supports(broker, one));
+    return c.json({ access: accessOf(c), ...(lacks.length > 0 && { lacks }) });
   });
   refuseOtherMethods(app, "/v1/access", READ_METHODS);
   if (noteChanges !== undefined) app.use("/v1/queues/:queue/*", noteChanges);

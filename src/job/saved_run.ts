@@ -195,6 +195,7 @@ export interface Listing {
   readonly failingSince?: number | undefined;
   /** The first call of an ended run whose work may remain. */
   readonly notUndone?: NotUndone | undefined;
+  readonly cannotResume?: true | undefined;
   /** When the record of a run that is done or cancelled expires. */
   readonly expiresAt?: number | undefined;
 }

@@ -7,13 +7,8 @@ import { type BrokerQueue, offers, type PeekedJob, type QueueSizes, supports } f
 import { NOT_UNDONE } from "../define/failed_job.ts";
 import { BrokerError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import {
-  type FAILING,
-  type ListedRun,
-  type RunFilter,
-  withoutNumbers,
-  withoutTurn,
-} from "../job/list/types.ts";
+import { groupByError } from "../job/error_groups.ts";
+import { type FAILING, hasEnded, type ListedRun, type RunFilter, withoutTurn } from "../job/list/types.ts";
 import { readSaved } from "../job/saved.ts";
 import { causeIn } from "../root_cause.ts";
 import { listRuns } from "../workflow/list/list.ts";
@@ -25,14 +20,22 @@ const PROBE = "list:probe";
 
 export type ProblemKind = (typeof FAILING)[number] | "notUndone";
 
+/** The actions that take up work which has ended, in the order in which to try them. */
+export const REMEDIES = ["redrive", "resume", "restart", "parent", "delete"] as const;
+
+/** `parent` means that a child can only go on with its parent. */
+export type Remedy = (typeof REMEDIES)[number];
+
 /** Runs or jobs with the same step and cause. */
 export interface Problem {
   readonly kind: ProblemKind;
   /** False for plain jobs, which are not in the list of runs. */
   readonly isOfRuns: boolean;
   readonly step?: string | undefined;
-  /** The first line of the root cause, with `…` for each word that has a digit. */
+  /** The first line of the root cause, with `…` for each number or id in which they differ. */
   readonly error: string;
+  /** The actions that they need. Empty if they go on by themselves. */
+  readonly remedies: readonly Remedy[];
   readonly count: number;
   /** True if there may be more, because only the newest were read. */
   readonly hasMore: boolean;
@@ -53,7 +56,7 @@ export const TROUBLES = ["retrying", "blocked", "notUndone"] as const;
 /** Each count stops at 1,000. */
 export type TroubledRuns = Readonly<Record<(typeof TROUBLES)[number], number>>;
 
-type Finding = Omit<Problem, "count">;
+type Finding = Omit<Problem, "count" | "remedies"> & { readonly remedy: Remedy | undefined };
 
 const FILTERS: Readonly<Record<ProblemKind, RunFilter>> = {
   notUndone: { notUndone: true },
@@ -107,13 +110,18 @@ export async function problemsOf(target: ControlTarget, sizes: QueueSizes | null
     ...(mayHaveRuns(target) ? kinds.map(ofRuns) : []),
     ...(target.isWorkflow ? [] : [ofJobs("failed"), ofJobs("retrying")]),
   ]);
-  const groups = Map.groupBy(found.flat(), ({ since: _, ...same }) => JSON.stringify(same));
-  const problems = [...groups.values()].map((group) => ({
-    ...(group[0] as Finding),
-    count: group.length,
-    since: Math.min(...group.map(({ since }) => since)),
-  }));
-  return { problems: problems.sort((a, b) => b.count - a.count), unchecked: [...unchecked] };
+  const groups = groupByError(found.flat(), ({ kind, isOfRuns, step }) => [kind, isOfRuns, step]);
+  const problems = groups.map(({ error, members }): Problem => {
+    const { remedy: _, ...first } = members[0];
+    return {
+      ...first,
+      error,
+      remedies: REMEDIES.filter((one) => members.some(({ remedy }) => remedy === one)),
+      count: members.length,
+      since: Math.min(...members.map(({ since }) => since)),
+    };
+  });
+  return { problems, unchecked: [...unchecked] };
 }
 
 function findingOf(kind: ProblemKind, run: ListedRun): Omit<Finding, "hasMore"> {
@@ -123,9 +131,16 @@ function findingOf(kind: ProblemKind, run: ListedRun): Omit<Finding, "hasMore"> 
     kind,
     isOfRuns: true,
     step: step && withoutTurn(step),
-    error: left ? NOT_UNDONE[left.reason] : withoutNumbers(run.error ?? ""),
+    error: left ? NOT_UNDONE[left.reason] : (run.error ?? ""),
+    remedy: remedyOf(run),
     since: (!left && run.failingSince) || run.changedAt,
   };
+}
+
+function remedyOf({ state, cannotResume, isChild }: ListedRun): Remedy | undefined {
+  if (state !== "failed") return hasEnded(state) ? "delete" : undefined;
+  if (!cannotResume) return "resume";
+  return isChild ? "parent" : "restart";
 }
 
 /** Returns undefined for a run, and for a job that waits without having failed. */
@@ -134,10 +149,11 @@ function findingOfJob(kind: ProblemKind, job: PeekedJob, hasMore: boolean): Find
   const text = kind === "failed" ? (job.error ?? "") : failure?.message;
   if (listing !== undefined || text === undefined) return undefined;
   const since = (failures?.[0] ?? failure)?.at ?? job.diedAt ?? job.enqueuedAt;
-  return { kind, isOfRuns: false, error: withoutNumbers(causeIn(text)), hasMore, since };
+  const remedy = kind === "failed" ? "redrive" : undefined;
+  return { kind, isOfRuns: false, error: causeIn(text), remedy, hasMore, since };
 }
 
-/** Writes a record and deletes it. Returns the store's error, if there is one. */
+/** Writes a record and deletes it. Returns the broker's error, if there is one. */
 export async function whyNoWrites(queue: BrokerQueue): Promise<string | undefined> {
   if (!offers(queue, "records")) return undefined;
   try {

@@ -31,7 +31,7 @@ import type { JobWait } from "../../src/job/waits/details.ts";
 import type { Signalled } from "../../src/job/waits/signal.ts";
 import type { DoctorReport } from "../../src/producer/doctor/doctor.ts";
 import type { AcceptedLine, RejectedLine } from "../../src/producer/ndjson.ts";
-import type { Problem, TroubledRuns } from "../../src/producer/problems.ts";
+import { type Problem, REMEDIES, type TroubledRuns } from "../../src/producer/problems.ts";
 import type { Redriven, RefusedRun } from "../../src/producer/redrive.ts";
 import type { ListedJob } from "../../src/producer/shown_job.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
@@ -171,7 +171,8 @@ export const PROBLEMS = shape<QueueProblems>({
       kind: PROBLEM_KIND,
       isOfRuns: described(flag, "False for plain jobs"),
       step: v.optional(text),
-      error: described(text, "The root cause, with `…` for each word that has a digit"),
+      error: described(text, "The root cause, with `…` for each number or id in which they differ"),
+      remedies: described(v.array(v.picklist(REMEDIES)), "The actions that they need, in order"),
       count,
       hasMore: described(flag, "True if not all were read, so that the count may be higher"),
       since: described(time, "When the first of them failed"),
@@ -459,7 +460,12 @@ export const HEALTH = v.object({
     "broker-unreachable",
   ] satisfies HealthStatus[]),
 });
-export const ACCESS = v.object({ access: v.picklist(["full", "read"]) });
+export const ACCESS = v.object({
+  access: v.picklist(["full", "read"]),
+  lacks: v.optional(
+    described(v.array(v.picklist(["sizes", "rate", "limits", "keys"])), "Capabilities that the broker lacks"),
+  ),
+});
 
 const counts = v.array(count);
 const someCounts = v.array(v.nullable(count));
@@ -575,6 +581,8 @@ export const RUNS = shape<RunPage>({
       error: v.optional(described(text, "The root cause")),
       failingSince: v.optional(time),
       notUndone: v.optional(described(NOT_UNDONE_CALL, "The first call whose work may remain")),
+      cannotResume: v.optional(described(v.literal(true), "Set for a failed run that `resume` would refuse")),
+      isChild: v.optional(described(v.literal(true), "Set if another run has invoked it")),
     }),
   ),
   cursor: runCursor,

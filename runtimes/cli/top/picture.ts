@@ -101,8 +101,9 @@ const NOTES: Column = {
 function workPerSecond({ worker, activity }: TopQueue, name: "done" | "failed"): number | undefined {
   const own = worker?.[`${name}PerSecond`];
   if (activity === undefined) return own;
+  // A run usually fails with a failed step, which must not count twice.
   const steps = name === "failed" ? (activity.failedStepsPerMinute ?? 0) : 0;
-  return Math.max(own ?? 0, (activity[`${name}PerMinute`] + steps) / 60);
+  return Math.max(own ?? 0, activity[`${name}PerMinute`] / 60, steps / 60);
 }
 
 /** Returns the lines of a picture. They fit into the room, if there is one. */

@@ -4,7 +4,7 @@
  * @module
  */
 import type { NotUndone } from "../../define/failed_job.ts";
-import { errorLine } from "../../root_cause.ts";
+import { groupByError } from "../error_groups.ts";
 import type { Status } from "../status.ts";
 
 /** A run must match all fields. Texts must be equal. */
@@ -18,7 +18,7 @@ export interface RunFilter {
   readonly step?: string | undefined;
   /** Only runs that have ended with work that was not undone. */
   readonly notUndone?: true | undefined;
-  /** A run's `error`, or that of a group, which has `…` for each word with a digit. */
+  /** A run's `error`, or that of a group, in which `…` stands for any word with a digit. */
   readonly error?: string | undefined;
   /** Only runs that were enqueued or restarted at this time or later. */
   readonly since?: number | undefined;
@@ -44,6 +44,10 @@ export interface ListedRun {
   readonly failingSince?: number | undefined;
   /** The first call whose work may remain. `find` has all. */
   readonly notUndone?: NotUndone | undefined;
+  /** Set for a failed run that `resume` would refuse, as after an undo. `find` has the reason. */
+  readonly cannotResume?: true | undefined;
+  /** Set if another run has invoked it. A bulk restart refuses such a run. */
+  readonly isChild?: true | undefined;
 }
 
 export interface RunPage {
@@ -66,6 +70,11 @@ export const ACTS_ON: Readonly<Record<BulkAction, readonly Status[]>> = {
 };
 
 export type BulkAction = "cancel" | "pause" | "resume" | "redrive" | "restart" | "delete";
+
+/** True if a run's state fits the action, but the action would refuse it. */
+export function refuses(action: BulkAction, { cannotResume, isChild }: ListedRun): boolean {
+  return (action === "restart" ? isChild : action === "resume" && cannotResume) === true;
+}
 
 /** True for a cancel of all work of a key or a tag, in whatever state. It also ends their successors. */
 export function isStop(action: BulkAction, filter: Omit<RunFilter, "queue" | "since" | "until">): boolean {
@@ -115,7 +124,7 @@ export function withPage(
 
 /** Runs with the same state, step and error. These fields of a group are also the filter that finds them. */
 interface FailureGroup extends Pick<ListedRun, "queue" | "state" | "step"> {
-  /** The first line of the error, with `…` for each word that has a digit. */
+  /** The first line of the error, with `…` for each number or id in which the runs differ. */
   readonly error: string;
   readonly count: number;
 }
@@ -132,19 +141,16 @@ export function withoutTurn(step: string): string {
   return step.replace(/ #\d+$/, "");
 }
 
-/** Returns an error's line with `…` for each word that has a digit. */
-export function withoutNumbers(error: string): string {
-  return errorLine(error).replace(/[\w-]+/g, (word) => (/\d/.test(word) ? "…" : word));
-}
-
 /** Groups the runs that have an error. The largest group comes first. */
 export function groupFailures(runs: readonly ListedRun[]): FailureGroup[] {
-  const groups = new Map<string, FailureGroup>();
-  for (const { queue, state, step, error } of runs) {
-    if (error === undefined) continue;
-    const group = { queue, state, step: step && withoutTurn(step), error: withoutNumbers(error) };
-    const name = JSON.stringify(group);
-    groups.set(name, { ...group, count: (groups.get(name)?.count ?? 0) + 1 });
-  }
-  return [...groups.values()].sort((a, b) => b.count - a.count);
+  const failures = runs.flatMap(({ queue, state, step, error }) =>
+    error === undefined ? [] : { queue, state, step: step && withoutTurn(step), error },
+  );
+  return groupByError(failures, ({ queue, state, step }) => [queue, state, step]).map(
+    ({ error, members }) => ({
+      ...members[0],
+      error,
+      count: members.length,
+    }),
+  );
 }

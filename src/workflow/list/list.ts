@@ -20,18 +20,11 @@ import {
   readRunEntry,
   timeOf,
 } from "../../job/list/entries.ts";
-import {
-  FAILING,
-  type ListedRun,
-  type RunFilter,
-  type RunPage,
-  withoutNumbers,
-  withoutTurn,
-} from "../../job/list/types.ts";
+import { FAILING, type ListedRun, type RunFilter, type RunPage, withoutTurn } from "../../job/list/types.ts";
+import { isInGroup } from "../../job/error_groups.ts";
 import { isRun, readSaved } from "../../job/saved.ts";
 import { STATUSES, statusOf } from "../../job/status.ts";
 import { offers, supports } from "../../port/capabilities.ts";
-import { errorLine } from "../../root_cause.ts";
 import { oneOf, whole } from "../../util/validate.ts";
 import { runOf } from "../journal/details.ts";
 
@@ -94,7 +87,7 @@ export async function listRuns(
 }
 
 function shown({ target, entry }: FoundRuns): ListedRun {
-  const { place, version: _version, expiresAt: _expiresAt, isChild: _isChild, ...run } = entry;
+  const { place, version: _version, expiresAt: _expiresAt, ...run } = entry;
   return { queue: target.queue.name, ...run, enqueuedAt: timeOf(place) };
 }
 
@@ -152,7 +145,7 @@ export function matches(entry: RunEntry, filter: RunFilter, now: number): boolea
     (key === undefined || key === entry.key) &&
     (step === undefined || step === entry.step || step === withoutTurn(entry.step ?? "")) &&
     (notUndone === undefined || entry.notUndone !== undefined) &&
-    (error === undefined || errorLine(error) === entry.error || error === withoutNumbers(entry.error ?? ""))
+    (error === undefined || isInGroup(entry.error ?? "", error))
   );
 }
 

@@ -68,6 +68,7 @@ async function listAs(queue: BrokerQueue, all: RunEntry[], state: Status, now: n
       error: undefined,
       failingSince: undefined,
       notUndone: undefined,
+      cannotResume: undefined,
       expiresAt: undefined,
     };
     // Workers write whole numbers, so a fraction never equals one of their versions.

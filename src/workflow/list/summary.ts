@@ -4,9 +4,16 @@ import { rootCause } from "../../root_cause.ts";
 import type { Call, Journal } from "../journal/journal.ts";
 import { undoError } from "../plan.ts";
 
-export type RunSummary = Pick<Listing, "state" | "step" | "error" | "failingSince" | "notUndone">;
+export type RunSummary = Pick<
+  Listing,
+  "state" | "step" | "error" | "failingSince" | "notUndone" | "cannotResume"
+>;
 
-/** Returns what the list says about a run. The last two arguments say where and why it is blocked. */
+/**
+ * Returns what the list says about a run.
+ *
+ * @param reason why it is blocked, or why it cannot be resumed.
+ */
 export function runSummaryOf(state: Status, journal: Journal, blockedAt?: Call, reason?: string): RunSummary {
   const { halt, failedUndos, open, isPaused, calls, retries } = journal;
   if (state === "running" && isPaused && halt === undefined) return { state: "paused" };
@@ -22,6 +29,7 @@ export function runSummaryOf(state: Status, journal: Journal, blockedAt?: Call, 
       error: rootCause(error) || error?.message || error?.name,
       failingSince: calls.find(({ label }) => label === step)?.failingSince,
       notUndone: journal.notUndone(false)[0],
+      ...(reason && journal.isFinished && { cannotResume: true }),
     };
   }
   if (state !== "retrying") return { state };

@@ -13,11 +13,11 @@ import {
 } from "../../../src/http/dashboard/page/board.ts";
 import { timesShown, valuesLabelled } from "../../../src/http/dashboard/page/chart_axes.ts";
 import {
-  causeOf,
   clock,
   duration,
   firstLine,
   isoTime,
+  searchOf,
   visible,
 } from "../../../src/http/dashboard/page/format.ts";
 import { type Description, pathWith, typeText } from "../../../src/http/dashboard/page/openapi.ts";
@@ -48,6 +48,11 @@ describe("rates", () => {
   test("count the failed attempts of steps", () => {
     const samples = after([0, { failedSteps: 1 }], [10_000, { failedSteps: 3 }]);
     expect(ratesOf(samples, "emails")).toEqual({ done: 0, failed: 12 });
+  });
+
+  test("count a run's last failed step only once", () => {
+    const samples = after([0, {}], [30_000, { failedSteps: 12, dead: 4 }]);
+    expect(ratesOf(samples, "emails")?.failed).toBe(24);
   });
 
   test("cover the last 30 seconds", () => {
@@ -169,13 +174,9 @@ test("invisible characters are made visible, but line ends, tabs and joined emoj
   expect(firstLine(`${"x".repeat(300)}\nmore`, 5)).toBe("xxxxx…");
 });
 
-test("errors that differ in numbers have the same cause, and a search that finds them", () => {
-  const causes = ["Error: HTTP 503 from /orders/12\nat x", "Error: HTTP 500 from /orders/9"].map(causeOf);
-  expect(causes).toEqual([
-    { name: "HTTP … from /orders/…", search: "from /orders/" },
-    { name: "HTTP … from /orders/…", search: "from /orders/" },
-  ]);
-  expect(causeOf("")).toEqual({ name: "", search: "" });
+test("the search for a group of errors is its part with a status code, or its longest", () => {
+  const errors = ["Error: HTTP 503 at … from the storage", "No rate for order … of …", ""];
+  expect(errors.map(searchOf)).toEqual(["HTTP 503 at", "No rate for order", ""]);
 });
 
 test("schemas of the API's description are shown like types, also if they contain themselves", () => {

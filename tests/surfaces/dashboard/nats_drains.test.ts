@@ -7,7 +7,7 @@ import { click, sees, textsOf } from "./reading.ts";
 
 const nats = natsForFile();
 
-test("the Drains page says that NATS keeps no history", async () => {
+test("the Drains page says that NATS keeps no history, and only the limits that it has are offered", async () => {
   await using stack = new AsyncDisposableStack();
   const app = createJobs({ queues: [queue("mails").handle(() => {})], broker: nats.server.url });
   stack.defer(() => app.close());
@@ -24,4 +24,9 @@ test("the Drains page says that NATS keeps no history", async () => {
   await click(page, "Drains");
   await sees(page, "The nats broker keeps no history");
   expect([(await textsOf(page, ".empty")).length, faults]).toEqual([1, []]);
+  await click(page, "Queues");
+  await click(page, "mails");
+  await click(page, "Limits");
+  await page.waitForSelector("dialog input");
+  expect(await page.$$eval("dialog input", (all) => all.map(({ name }) => name))).toEqual(["jobs"]);
 }, 180_000);

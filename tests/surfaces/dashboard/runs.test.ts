@@ -224,8 +224,9 @@ test("the list is paged and filtered by its address, and an action reports what 
   );
   expect(await textsOf(page, ".actions button")).toEqual([" Restart all", " Resume all"]);
   await click(page, "Resume all");
-  await click(page, "Resume 55 runs");
-  await sees(page, "53 of 55 runs resumed");
+  await sees(page, "It leaves out 2 runs that cannot be resumed");
+  await click(page, "Resume 53 runs");
+  await sees(page, "53 of 53 runs resumed");
   await sees(page, "2 refused");
   await sees(page, 'its step "render" was undone', "dialog li");
   expect(await accessibilityFaults(page)).toEqual([]);

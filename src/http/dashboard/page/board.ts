@@ -26,13 +26,24 @@ export function addSample(samples: readonly Sample[], queues: readonly Queue[], 
   return [...samples.filter((sample) => sample.at < at && at - sample.at <= WINDOW_MS), { at, stats }];
 }
 
-/** The counts of failed attempts. */
-export const FAILURES = ["retried", "dead", "failedSteps"] as const;
+type Failure = "retried" | "dead" | "failedSteps";
+
+/** Returns a queue's failed attempts. A run usually fails with a failed step, which must not count twice. */
+function failuresOf(countOf: (name: Failure) => number): number {
+  return Math.max(countOf("retried") + countOf("dead"), countOf("failedSteps"));
+}
+
+/** Adds up the failed attempts of queues, minute by minute. */
+export function failedAttempts(queues: readonly QueueHistory[]): number[] {
+  return (queues[0]?.done ?? []).map((_, minute) =>
+    total(queues.map((own) => failuresOf((name) => own[name]?.[minute] ?? 0))),
+  );
+}
 
 /** A queue's work per minute. */
 interface Rates {
   readonly done: number;
-  /** Attempts that failed: retries, dead letters and steps. */
+  /** Attempts that failed, of jobs or of steps. */
   readonly failed: number;
 }
 
@@ -45,17 +56,15 @@ export function ratesOf(samples: readonly Sample[], queue: string): Rates | unde
   const first = samples.find(({ stats }) => (stats.get(queue)?.claims ?? Infinity) <= to.claims);
   const from = first?.stats.get(queue);
   if (first === undefined || from === undefined || last.at - first.at < LEAST_WINDOW_MS) return undefined;
-  const perMinute = (name: "acked" | (typeof FAILURES)[number]) =>
+  const perMinute = (name: "acked" | Failure) =>
     Math.max(0, to[name] - from[name]) / ((last.at - first.at) / 60_000);
-  return { done: perMinute("acked"), failed: total(FAILURES.map(perMinute)) };
+  return { done: perMinute("acked"), failed: failuresOf(perMinute) };
 }
 
 /** Returns the rates of the last whole minute. They are known when the page opens. */
 function lastMinuteOf(own: QueueHistory | undefined): Rates | undefined {
   const done = own?.done.at(-2);
-  return done === undefined
-    ? undefined
-    : { done, failed: total(FAILURES.map((name) => own?.[name]?.at(-2) ?? 0)) };
+  return done === undefined ? undefined : { done, failed: failuresOf((name) => own?.[name]?.at(-2) ?? 0) };
 }
 
 /** Returns the rates of all workers. The worker beside the app shows a rise sooner than the store does. */
@@ -63,7 +72,7 @@ function withAllWorkers(own: Rates | undefined, { activity }: Queue): Rates | un
   if (activity === undefined) return own;
   return {
     done: Math.max(own?.done ?? 0, activity.donePerMinute),
-    failed: Math.max(own?.failed ?? 0, activity.failedPerMinute + (activity.failedStepsPerMinute ?? 0)),
+    failed: Math.max(own?.failed ?? 0, activity.failedPerMinute, activity.failedStepsPerMinute ?? 0),
   };
 }
 
@@ -171,7 +180,7 @@ const LEAST_ATTEMPTS = 10;
 function failingOf(own: QueueHistory | undefined): string | undefined {
   if (own === undefined) return undefined;
   const done = total(own.done.slice(-FAILING_MINUTES));
-  const failed = total(summed([own], ...FAILURES).slice(-FAILING_MINUTES));
+  const failed = failuresOf((name) => total(own[name]?.slice(-FAILING_MINUTES) ?? []));
   if (done + failed < LEAST_ATTEMPTS || failed / (done + failed) < FAILING_SHARE) return undefined;
   return `${counted(failed, "failed attempt")} and ${count(done)} done in ${FAILING_MINUTES} min`;
 }

@@ -3,8 +3,6 @@
  *
  * @module
  */
-import type { QueueRules } from "../../../broker.ts";
-import { causeIn } from "../../../root_cause.ts";
 
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
@@ -101,14 +99,11 @@ export function withoutName(error: string): string {
   return error.replace(/^Error: /, "");
 }
 
-/**
- * Returns an error's root cause without its numbers, since ids and times differ, and the longest part between
- * them, which finds all such errors.
- */
-export function causeOf(error: string): { readonly name: string; readonly search: string } {
-  const line = withoutName(causeIn(error)).slice(0, 120);
-  const search = line.split(/\d+/).reduce((longest, part) => (part.length > longest.length ? part : longest));
-  return { name: line.replace(/\d+/g, "…"), search: search.trim() };
+/** Returns the part of a group's error that finds its jobs best: that with a status code, or the longest. */
+export function searchOf(error: string): string {
+  const weight = (part: string) => part.length + (/\b[1-5]\d\d\b/.test(part) ? 1_000 : 0);
+  const parts = withoutName(error).split("…");
+  return parts.reduce((best, part) => (weight(part) > weight(best) ? part : best)).trim();
 }
 
 /** Returns limits as a sentence without its end. */

@@ -6,7 +6,7 @@
 
 import { type JSX, render } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { AccessContext, useIsReader } from "./access.ts";
+import { type Access, AccessContext, useIsReader } from "./access.ts";
 import { hasToken, partitionsOf, queuesWithHistory, setLive, setToken, usePolled } from "./api.ts";
 import { useIsAsleep } from "./attention.ts";
 import { addSample, type Board, boardOf, type Sample } from "./board.ts";
@@ -31,7 +31,7 @@ const QUEUES_POLL_MS = 2_000;
 const ACCESS_POLL_MS = 60_000;
 
 function App(): JSX.Element | null {
-  const access = usePolled<{ access: "full" | "read" }>("v1/access", ACCESS_POLL_MS);
+  const access = usePolled<Access>("v1/access", ACCESS_POLL_MS);
   // Without a token, the first response says whether one is needed.
   const isKnown = hasToken() || access.data !== undefined;
   const [minutes, setMinutes] = useState(60);
@@ -52,7 +52,7 @@ function App(): JSX.Element | null {
   if (board === undefined && problem === undefined && !(isKnown && MAY_BE_PARTITION)) return null;
   const partitions = partitionsOf(error);
   return (
-    <AccessContext.Provider value={access.data?.access}>
+    <AccessContext.Provider value={access.data}>
       <Frame
         board={partitions ? undefined : board}
         partitions={partitions}

@@ -65,9 +65,16 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
   );
 }
 
-function Actions({ queue, id, state, waitingFor, run, onCancel }: Job & { onCancel(): void }) {
+function Actions({ queue, id, state, waitingFor, waitsFor, run, onCancel }: Job & { onCancel(): void }) {
   if (!useCanChange()) return null;
-  if (run !== undefined) return <RunActions {...{ queue, id, state, run }} waitingFor={waitingFor ?? []} />;
+  if (run !== undefined)
+    return (
+      <RunActions
+        {...{ queue, id, state, run }}
+        waitingFor={waitingFor ?? []}
+        waitsForGroup={waitsFor !== undefined}
+      />
+    );
   if (state === "done")
     return (
       <div class="actions">

@@ -4,22 +4,23 @@
  * @module
  */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
 import type { ListedJob } from "../../../../internal.ts";
+import { groupByError } from "../../../../job/error_groups.ts";
 import { statusOf } from "../../../../job/status.ts";
 import { causeIn } from "../../../../root_cause.ts";
-import { useCanChange } from "../access.ts";
+import { useCanChange, useLacks } from "../access.ts";
 import { redrive, removeSome } from "../actions.tsx";
 import { queuePath, usePolled } from "../api.ts";
 import {
-  causeOf,
   clock,
   count,
   counted,
   firstLine,
   fromNow,
   isoTime,
+  searchOf,
   visible,
   withoutName,
 } from "../format.ts";
@@ -46,9 +47,16 @@ interface JobListProps {
   readonly search: string;
   /** How many jobs are in this state, if that is known. */
   readonly total: number | undefined;
+  /** Receives the jobs that are shown, so that the page offers only the actions that fit them. */
+  onJobs(jobs: readonly ListedJob[]): void;
 }
 
-export function JobList({ queue, state, search, total }: JobListProps): JSX.Element {
+/** False for a run that a redrive would refuse. */
+export function canRedrive({ run }: ListedJob): boolean {
+  return run?.reason === undefined;
+}
+
+export function JobList({ queue, state, search, total, onJobs }: JobListProps): JSX.Element {
   const [step, setStep] = useState(0);
   const limit = STEPS[step] ?? 1_000;
   const parameters = new URLSearchParams({ limit: String(limit) });
@@ -58,6 +66,7 @@ export function JobList({ queue, state, search, total }: JobListProps): JSX.Elem
     `${queuePath(queue, state)}?${parameters}`,
   );
   const jobs = data?.jobs;
+  useEffect(() => onJobs(jobs ?? []), [jobs]);
   return (
     <section>
       <SearchField
@@ -110,22 +119,16 @@ function Causes({ queue, total = 0 }: CausesProps) {
     FAILURES_POLL_MS,
   );
   const jobs = data?.jobs ?? [];
-  const causes = new Map<string, { readonly search: string; many: number }>();
-  for (const { error = "" } of jobs) {
-    const { name, search } = causeOf(error);
-    const known = causes.get(name) ?? { search, many: 0 };
-    known.many += 1;
-    if (search !== "") causes.set(name, known);
-  }
-  if (causes.size < 2) return null;
-  const sorted = [...causes].sort(([, a], [, b]) => b.many - a.many);
+  const errors = jobs.map(({ error = "" }) => ({ error: withoutName(causeIn(error)).slice(0, 120) }));
+  const sorted = groupByError(errors).filter(({ error }) => searchOf(error) !== "");
+  if (sorted.length < 2) return null;
   return (
     <>
       <ul class="causes" aria-label="Most frequent errors">
-        {sorted.slice(0, isWhole ? undefined : MAX_CAUSES).map(([name, { search, many }]) => (
-          <li key={name}>
-            <a href={linkTo(["queues", queue, "dead"], search)}>
-              <strong>{many}</strong> {visible(name)}
+        {sorted.slice(0, isWhole ? undefined : MAX_CAUSES).map(({ error, members }) => (
+          <li key={error}>
+            <a href={linkTo(["queues", queue, "dead"], searchOf(error))}>
+              <strong>{members.length}</strong> {visible(error)}
             </a>
           </li>
         ))}
@@ -188,6 +191,8 @@ function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set());
   const canChoose = useCanChange() && state === "dead";
   const ids = jobs.map(({ id }) => id).filter((id) => chosen.has(id));
+  const redriven = jobs.filter((job) => chosen.has(job.id) && canRedrive(job)).map(({ id }) => id);
+  const canRemove = !useLacks().includes("sizes");
   const choose = (id: string) => {
     const next = new Set(chosen);
     if (!next.delete(id)) next.add(id);
@@ -205,19 +210,19 @@ function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
             />
             {ids.length === 0 ? `Choose all ${jobs.length}` : `${ids.length} chosen`}
           </label>
-          {ids.length > 0 && (
-            <>
-              <button
-                type="button"
-                class="primary"
-                onClick={() => redrive(queue, ids).then(() => setChosen(new Set()))}
-              >
-                <Icon name="again" /> Retry {counted(ids.length, "job")}
-              </button>
-              <button type="button" onClick={() => removeSome({ queue, state: "dead", ids })}>
-                <Icon name="remove" /> Delete {counted(ids.length, "job")}
-              </button>
-            </>
+          {redriven.length > 0 && (
+            <button
+              type="button"
+              class="primary"
+              onClick={() => redrive(queue, redriven).then(() => setChosen(new Set()))}
+            >
+              <Icon name="again" /> Retry {counted(redriven.length, "job")}
+            </button>
+          )}
+          {ids.length > 0 && canRemove && (
+            <button type="button" onClick={() => removeSome({ queue, state: "dead", ids })}>
+              <Icon name="remove" /> Delete {counted(ids.length, "job")}
+            </button>
           )}
         </div>
       )}

@@ -3,20 +3,11 @@
  *
  * @module
  */
-import type { JSX } from "preact";
 import type { JobState } from "../../../../broker.ts";
-import { useCanChange } from "../access.ts";
-import {
-  changeFound,
-  changeLimits,
-  clear,
-  pause,
-  redriveAll,
-  redriveSome,
-  removeSome,
-  resume,
-} from "../actions.tsx";
-import { type Board, type BoardQueue, FAILURES, quotient, summed } from "../board.ts";
+import type { ListedJob } from "../../../../internal.ts";
+import { useCanChange, useLacks } from "../access.ts";
+import { changeFound, changeLimits, clear, pause, redriveAll, redriveSome, removeSome, resume } from "../actions.tsx";
+import { failedAttempts, quotient, summed, type Board, type BoardQueue } from "../board.ts";
 import { average, count, duration, rulesText, waiting } from "../format.ts";
 import { Chart, Range, type RangeProps } from "../parts/chart.tsx";
 import { ClaimPicture } from "../parts/claim.tsx";
@@ -24,8 +15,11 @@ import { Icon } from "../parts/icon.tsx";
 import { Keys } from "../parts/keys.tsx";
 import { Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
-import { JobList, LastFailures, STATE_NAMES } from "./jobs.tsx";
+import { linkToRuns } from "../run_list.ts";
+import { JobList, LastFailures, STATE_NAMES, canRedrive } from "./jobs.tsx";
 import { ScheduleTable } from "./schedules.tsx";
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 
 const STATES = Object.entries(STATE_NAMES) as [JobState, string][];
 
@@ -40,6 +34,7 @@ interface QueuePageProps {
 export function QueuePage({ board, queue, range, tab, search }: QueuePageProps): JSX.Element {
   const { queue: name, sizes } = queue;
   const state = STATES.find(([one]) => one === tab)?.[0];
+  const [jobs, setJobs] = useState<readonly ListedJob[]>([]);
   const tabs: readonly (readonly [path: string, label: string, many?: number | undefined])[] = [
     ["", "Overview"],
     ...STATES.map(([one, label]) => [one, label, one === "done" ? undefined : sizes?.[one]] as const),
@@ -57,7 +52,11 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
             paused{sizes.pauseEndsInMs !== undefined && `, for ${duration(sizes.pauseEndsInMs)}`}
           </span>
         )}
-        <Actions queue={queue} state={state} search={search} />
+        {state === undefined ? (
+          <QueueActions queue={queue} />
+        ) : (
+          <JobActions {...{ queue, state, search, jobs }} />
+        )}
       </header>
       <nav class="tabs" aria-label="Jobs by state">
         {tabs.map(([one, label, many]) => (
@@ -78,6 +77,7 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
           state={state}
           search={search}
           total={state === "done" ? undefined : sizes?.[state]}
+          onJobs={setJobs}
         />
       ) : tab === "schedules" ? (
         <ScheduleTable queues={[name]} />
@@ -88,72 +88,66 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
   );
 }
 
-interface ActionsProps {
-  readonly queue: BoardQueue;
-  readonly state: JobState | undefined;
-  readonly search: string;
-}
-
-function Actions({ queue, state, search }: ActionsProps) {
+function QueueActions({ queue }: { readonly queue: BoardQueue }) {
   const { queue: name, sizes } = queue;
+  const lacks = useLacks();
   if (!useCanChange()) return null;
-  // With a search, people mean the jobs that they see.
-  if (search !== "" && state !== undefined)
-    return <FoundActions queue={name} state={state} search={search} />;
-  const many = state === undefined || state === "done" ? undefined : sizes?.[state];
   return (
     <div class="actions">
-      {state !== undefined && state !== "held" && many !== 0 && (
-        <button type="button" onClick={() => clear(queue, state)}>
-          <Icon name="remove" /> Delete all
+      {!lacks.includes("rate") && (
+        <button type="button" onClick={() => changeLimits(queue, lacks)}>
+          <Icon name="limit" /> Limits
         </button>
       )}
-      {state === "dead" && many !== 0 && (
-        <button type="button" class="primary" onClick={() => redriveAll(queue)}>
-          <Icon name="again" /> Retry all
+      {sizes?.paused === true && (
+        <button type="button" class="primary" onClick={() => resume(name)}>
+          <Icon name="play" /> Resume
         </button>
       )}
-      {state === undefined && (
-        <>
-          <button type="button" onClick={() => changeLimits(queue)}>
-            <Icon name="limit" /> Limits
-          </button>
-          {sizes?.paused === true ? (
-            <button type="button" class="primary" onClick={() => resume(name)}>
-              <Icon name="play" /> Resume
-            </button>
-          ) : (
-            <button type="button" onClick={() => pause(queue)}>
-              <Icon name="pause" /> Pause
-            </button>
-          )}
-        </>
+      {sizes !== null && !sizes.paused && (
+        <button type="button" onClick={() => pause(queue)}>
+          <Icon name="pause" /> Pause
+        </button>
       )}
     </div>
   );
 }
 
-interface FoundActionsProps {
-  readonly queue: string;
+interface JobActionsProps {
+  readonly queue: BoardQueue;
   readonly state: JobState;
   readonly search: string;
+  /** The jobs that the list shows. */
+  readonly jobs: readonly ListedJob[];
 }
 
-/** Changes the jobs that fit the search, and no others. */
-function FoundActions({ queue, state, search }: FoundActionsProps) {
-  if (state === "held" || state === "done") return null;
+/** With a search, people mean the jobs that they see. So only those are changed. */
+function JobActions({ queue, state, search, jobs }: JobActionsProps) {
+  const canFind = !useLacks().includes("sizes");
+  if (!useCanChange() || state === "held" || jobs[0]?.state !== state) return null;
+  const { queue: name } = queue;
+  const found = search === "" ? "" : " found";
+  const remove = () =>
+    search === "" || state === "done"
+      ? clear(queue, state)
+      : changeFound({ queue: name, state }, search, removeSome);
+  const redrive = () =>
+    search === "" ? redriveAll(queue) : changeFound({ queue: name, state: "dead" }, search, redriveSome);
   return (
     <div class="actions">
-      <button type="button" onClick={() => changeFound({ queue, state }, search, removeSome)}>
-        <Icon name="remove" /> Delete all found
-      </button>
-      {state === "dead" && (
-        <button
-          type="button"
-          class="primary"
-          onClick={() => changeFound({ queue, state }, search, redriveSome)}
-        >
-          <Icon name="again" /> Retry all found
+      {!jobs.every(canRedrive) && state === "dead" && (
+        <a href={linkToRuns({ queue: name, state: "failed" })}>
+          Some runs cannot be resumed. See them in Runs
+        </a>
+      )}
+      {(search === "" || (canFind && state !== "done")) && (
+        <button type="button" onClick={remove}>
+          <Icon name="remove" /> Delete all{found}
+        </button>
+      )}
+      {jobs.every(canRedrive) && state === "dead" && (
+        <button type="button" class="primary" onClick={redrive}>
+          <Icon name="again" /> Retry all{found}
         </button>
       )}
     </div>
@@ -214,7 +208,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
             format={average}
             series={[
               { label: "done", color: "--done", kind: "bars", values: own.done },
-              { label: "failed", color: "--dead", kind: "down", values: summed([own], ...FAILURES) },
+              { label: "failed", color: "--dead", kind: "down", values: failedAttempts([own]) },
             ]}
           />
           <Chart

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { type Board, type BoardQueue, FAILURES, requestsPerJob, summed } from "../board.ts";
+import { type Board, type BoardQueue, failedAttempts, requestsPerJob, summed } from "../board.ts";
 import { average, count, duration } from "../format.ts";
 import { Chart, Range, type RangeProps, Spark } from "../parts/chart.tsx";
 import { ProblemList } from "../parts/problems.tsx";
@@ -44,7 +44,7 @@ export function QueuesPage({ board, range, isStale }: QueuesPageProps): JSX.Elem
               label: "failed",
               color: "--dead",
               kind: "down",
-              values: summed(history.queues, ...FAILURES),
+              values: failedAttempts(history.queues),
             },
           ]}
         />

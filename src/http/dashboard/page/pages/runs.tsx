@@ -7,7 +7,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { describeNotUndone } from "../../../../define/failed_job.ts";
 import { type FAILING, groupFailures, hasEnded } from "../../../../job/list/types.ts";
-import type { ListedRun, RunFilter } from "../../../../mod.ts";
+import type { ListedRun, RunFilter, RunPage } from "../../../../mod.ts";
 import { useCanChange } from "../access.ts";
 import { usePolled } from "../api.ts";
 import { clock, count, duration, firstLine, fromNow, isoTime, visible, withoutName } from "../format.ts";
@@ -32,6 +32,10 @@ export function RunsPage({ query, queues }: RunsPageProps): JSX.Element {
   const cursor = query.get("cursor") ?? undefined;
   const isFiltered = Object.keys(filter).length > 0;
   const { data, error } = usePolled(runsPath(filter, PAGE_RUNS, cursor), LIST_POLL_MS, readRuns);
+  const stuck = [useStuck(filter, "failed"), useStuck(filter, "blocked"), useStuck(filter, "retrying")];
+  const whole = [cursor ? undefined : data, ...(filter.state ? stuck : [])].find(
+    (page) => page && !page.cursor,
+  );
   const canChange = useCanChange();
   if (error?.status === 501)
     return (
@@ -45,11 +49,11 @@ export function RunsPage({ query, queues }: RunsPageProps): JSX.Element {
       <header class="head">
         <h1 tabIndex={-1}>Runs</h1>
         {isFiltered && <a href={linkToRuns({})}>Clear the filter</a>}
-        {isFiltered && canChange && <BulkActions filter={filter} />}
+        {isFiltered && canChange && <BulkActions filter={filter} runs={data ? whole?.runs : []} />}
       </header>
       <RunFilterFields filter={filter} queues={queues} />
       {error === undefined ? (
-        <Failures filter={filter} />
+        <Failures filter={filter} pages={stuck} />
       ) : (
         <p class="empty error" role="alert">
           {error.message}
@@ -87,9 +91,13 @@ function useStuck(filter: RunFilter, state: (typeof FAILING)[number]) {
   return isWanted ? data : undefined;
 }
 
-function Failures({ filter }: { readonly filter: RunFilter }) {
+interface FailuresProps {
+  readonly filter: RunFilter;
+  readonly pages: readonly (RunPage | undefined)[];
+}
+
+function Failures({ filter, pages }: FailuresProps) {
   const [isWhole, setWhole] = useState(false);
-  const pages = [useStuck(filter, "failed"), useStuck(filter, "blocked"), useStuck(filter, "retrying")];
   const groups = groupFailures(pages.flatMap((page) => page?.runs ?? []));
   if (groups.length === 0) return null;
   return (
@@ -98,7 +106,7 @@ function Failures({ filter }: { readonly filter: RunFilter }) {
         {groups.slice(0, isWhole ? undefined : FIRST_GROUPS).map(({ count: many, ...group }) => (
           <li key={JSON.stringify(group)}>
             <a href={linkToRuns({ ...filter, ...group })}>
-              <strong>
+              <strong class={group.state}>
                 {count(many)} {group.state}
               </strong>
               <span>

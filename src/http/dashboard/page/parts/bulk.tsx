@@ -5,8 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { ACTS_ON, endsKey, isStop, withPage } from "../../../../job/list/types.ts";
-import type { BulkPage, RunFilter } from "../../../../mod.ts";
+import { ACTS_ON, endsKey, isStop, refuses, withPage } from "../../../../job/list/types.ts";
+import type { BulkPage, ListedRun, RunFilter } from "../../../../mod.ts";
 import { call, refresh } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { replaceSearch } from "../route.ts";
@@ -25,11 +25,21 @@ const ACTIONS = {
 
 type Action = keyof typeof ACTIONS;
 
-export function BulkActions({ filter }: { readonly filter: RunFilter }): JSX.Element {
+interface BulkActionsProps {
+  readonly filter: RunFilter;
+  /** All runs that match the filter. Undefined if they are too many to know. */
+  readonly runs: readonly ListedRun[] | undefined;
+}
+
+export function BulkActions({ filter, runs }: BulkActionsProps): JSX.Element {
   // The dialog keeps the filter that it was opened with.
   const [asked, setAsked] = useState<{ readonly action: Action; readonly filter: RunFilter }>();
   const { state } = filter;
-  const actions = (Object.keys(ACTIONS) as Action[]).filter((one) => !state || ACTS_ON[one].includes(state));
+  const actions = (Object.keys(ACTIONS) as Action[]).filter(
+    (one) =>
+      runs?.some((run) => ACTS_ON[one].includes(run.state) && !refuses(one, run)) ??
+      (!state || ACTS_ON[one].includes(state)),
+  );
   return (
     <div class="actions">
       {actions.map((action) => (
@@ -45,6 +55,8 @@ export function BulkActions({ filter }: { readonly filter: RunFilter }): JSX.Ele
 interface Tally extends BulkPage {
   readonly phase: "counting" | "counted" | "acting" | "stopping" | "stopped" | "ended";
   readonly total: number;
+  /** The runs that the action will refuse. They are not in the total. */
+  readonly others: number;
   /** Just after the newest run that was counted. Later runs, and those that were restarted, stay out. */
   readonly until?: number | undefined;
   readonly error?: string | undefined;
@@ -58,7 +70,7 @@ interface BulkProps {
 
 function useBulk(action: Action, filter: RunFilter) {
   const [, show] = useState<Tally>();
-  const tally = useRef<Tally>({ phase: "counting", total: 0, changed: 0, refused: [] });
+  const tally = useRef<Tally>({ phase: "counting", total: 0, others: 0, changed: 0, refused: [] });
   const update = (change: Partial<Tally>) => {
     tally.current = { ...tally.current, ...change };
     show(tally.current);
@@ -69,8 +81,9 @@ function useBulk(action: Action, filter: RunFilter) {
     do {
       const page = await readRuns(runsPath(filter, RUNS_PER_PAGE, cursor), signal);
       const runs = page.runs.filter(({ state }) => ACTS_ON[action].includes(state));
-      const { total, until = runs[0] && runs[0].enqueuedAt + 1 } = tally.current;
-      update({ total: total + runs.length, until });
+      const left = runs.filter((run) => refuses(action, run)).length;
+      const { total, others, until = runs[0] && runs[0].enqueuedAt + 1 } = tally.current;
+      update({ total: total + runs.length - left, others: others + left, until });
       cursor = page.cursor;
     } while (cursor !== undefined);
     update({ phase: "counted" });
@@ -113,7 +126,7 @@ function useBulk(action: Action, filter: RunFilter) {
 }
 
 function Bulk({ action, filter, close }: BulkProps) {
-  const { phase, total, changed, refused, isIncomplete, error, act, stop } = useBulk(action, filter);
+  const { phase, total, others, changed, refused, isIncomplete, error, act, stop } = useBulk(action, filter);
   const [verb, , done, effect] = ACTIONS[action];
   const runs = counted(Math.max(total, changed), "run");
   const states = filter.state ?? new Intl.ListFormat("en", { type: "disjunction" }).format(ACTS_ON[action]);
@@ -140,6 +153,7 @@ function Bulk({ action, filter, close }: BulkProps) {
           <p>
             This takes the runs that match the filter and are {states}. {effect}
             {endsKey(action, filter) && " Plain jobs with this key are deleted too."}
+            {others > 0 && ` It leaves out ${counted(others, "run")} that cannot be ${done} here.`}
           </p>
         )}
         {phase === "stopped" && <p>It has stopped. You can continue safely.</p>}
@@ -148,7 +162,9 @@ function Bulk({ action, filter, close }: BulkProps) {
             Work may be left. Check that a worker is running, and cancel again.
           </p>
         )}
-        {phase === "ended" && changed + refused.length < total && <p>The others no longer matched.</p>}
+        {phase === "ended" && changed + refused.length < total + others && (
+          <p>The others no longer matched.</p>
+        )}
         {refused.length > 0 && (
           <section>
             <h3>{count(refused.length)} refused</h3>

@@ -5,11 +5,11 @@
  */
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { Problem, ProblemKind } from "../../../../internal.ts";
+import type { Problem, ProblemKind, Remedy } from "../../../../internal.ts";
 import type { QueueProblems } from "../../../problems.ts";
 import { type ApiError, call, queuePath, usePolled } from "../api.ts";
 import { type BoardQueue, concernsOf } from "../board.ts";
-import { capital, causeOf, clock, count, counted, firstLine, fromNow, withoutName } from "../format.ts";
+import { capital, clock, count, counted, firstLine, fromNow, searchOf, withoutName } from "../format.ts";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
 
@@ -18,12 +18,30 @@ const POLL_MS = 20_000;
 const FIRST = 5;
 
 /** In the order of their urgency. */
-const KINDS: Readonly<Record<ProblemKind, readonly [name: string, action: string]>> = {
-  notUndone: ["not undone", "Check that work. Resume the runs to repeat a failed undo, or delete them."],
-  blocked: ["blocked", "Fix the code or roll it back. The runs then go on."],
-  retrying: ["retrying", "Fix the cause before the attempts run out."],
-  failed: ["failed", "Fix the cause, and then resume or retry them."],
+const KINDS: Readonly<Record<ProblemKind, readonly [name: string, firstStep: string]>> = {
+  notUndone: ["not undone", "Check that work"],
+  blocked: [
+    "blocked",
+    "Fix the code or roll it back. The runs go on within five minutes, or when you resume them",
+  ],
+  retrying: ["retrying", "Fix the cause before the attempts run out"],
+  failed: ["failed", "Fix the cause"],
 };
+
+const REMEDY_WORDS: Readonly<Record<Remedy, string>> = {
+  redrive: "redrive them",
+  resume: "resume them",
+  restart: "restart them",
+  parent: "follow the advice for their parents. Delete the children that stay",
+  delete: "delete each on its page",
+};
+
+function adviceOf({ kind, remedies }: Problem): string {
+  const steps = remedies.map(
+    (one, i) => `${i === 0 ? ", then" : ". If some are left,"} ${REMEDY_WORDS[one]}`,
+  );
+  return `${KINDS[kind][1]}${steps.join("")}.`;
+}
 
 /** A queue's problems, or why they could not be read. */
 type Check = QueueProblems & { readonly error?: string };
@@ -124,16 +142,16 @@ function linkOf({ queue, kind, isOfRuns, step, error }: QueueProblem): string {
   if (kind === "notUndone") return linkToRuns({ queue, notUndone: true });
   if (isOfRuns) return linkToRuns({ queue, state: kind, step, error });
   if (kind === "retrying") return linkTo(["queues", queue, "delayed"]);
-  return linkTo(["queues", queue, "dead"], causeOf(error.replaceAll("…", "0")).search);
+  return linkTo(["queues", queue, "dead"], searchOf(error));
 }
 
 function Group(problem: QueueProblem): JSX.Element {
   const { queue, kind, step, error, count: many, hasMore, since } = problem;
-  const [name, action] = KINDS[kind];
+  const [name] = KINDS[kind];
   return (
     <li>
       <a href={linkOf(problem)}>
-        <strong>
+        <strong class={kind}>
           {count(many)}
           {hasMore && "+"} {name}
         </strong>
@@ -144,7 +162,7 @@ function Group(problem: QueueProblem): JSX.Element {
         <span>
           {firstLine(kind === "notUndone" ? capital(error) : withoutName(error))}
           <small title={clock(since)}>
-            First seen {fromNow(since).replace(/^now$/, "just now")}. {action}
+            First seen {fromNow(since).replace(/^now$/, "just now")}. {adviceOf(problem)}
           </small>
         </span>
       </a>

@@ -13,6 +13,8 @@ import { Icon, type IconName } from "./icon.tsx";
 
 interface RunProps extends Pick<JobDetails, "queue" | "id" | "state" | "waitingFor"> {
   readonly run: RunDetails;
+  /** True if it waits for a group of jobs. It cannot be paused then. */
+  readonly waitsForGroup: boolean;
 }
 
 const WARNINGS = {
@@ -26,6 +28,7 @@ export function RunActions({
   id,
   state,
   waitingFor = [],
+  waitsForGroup,
   run: { status, reason },
 }: RunProps): JSX.Element {
   const send = async (verb: string, from?: unknown): Promise<string> => {
@@ -68,7 +71,7 @@ export function RunActions({
         ? button("Delete", "remove", () => confirm("Delete"))
         : button("Cancel", "cross", () => confirm("Cancel"))}
       {(hasEnded || status === "blocked") && button("Restart", "again", () => confirm("Restart"))}
-      {!hasEnded && !canResume && button("Pause", "pause", () => act(() => send("Pause")))}
+      {!hasEnded && !canResume && !waitsForGroup && button("Pause", "pause", () => act(() => send("Pause")))}
       {canResume && button("Resume", "play", () => act(() => send("Resume")))}
       {isDelayed && button("Run now", "play", () => runNow(queue, id))}
     </div>
