@@ -114,7 +114,8 @@ export function openApi(): OpenApi {
         token: {
           type: "http",
           scheme: "bearer",
-          description: "The token in `EDDY_HTTP_TOKEN`. On a loopback address it may be unset.",
+          description:
+            "The token in `EDDY_TOKEN` or `EDDY_HTTP_TOKEN`. On a loopback address it may be unset.",
         },
       },
     },

@@ -339,7 +339,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "listProblems",
     tag: "Queues",
     summary: "Returns failures, retries, blocked runs and steps not undone, grouped by step and cause",
-    description: "If jobs are late, it also tests whether the store accepts writes.",
+    description: "If jobs are late, it also tests whether the broker accepts writes.",
     responses: { 200: response.PROBLEMS },
   },
   "GET /v1/queues/{queue}/{state}": {

@@ -154,7 +154,7 @@ const QUEUE = shape<QueueReport>({
   ),
   sizes: described(v.nullable(SIZES), "Null if the broker cannot count jobs"),
   stats: described(v.nullable(STATS), "The counters of the worker beside the API. Null if there is none"),
-  activity: v.optional(described(ACTIVITY, "The work of all workers, from the history in the store")),
+  activity: v.optional(described(ACTIVITY, "The work of all workers, from the history in the broker")),
   runs: v.optional(
     described(
       shape<TroubledRuns>({ retrying: count, blocked: count, notUndone: count }),
@@ -179,7 +179,7 @@ export const PROBLEMS = shape<QueueProblems>({
     }),
   ),
   unchecked: described(v.array(PROBLEM_KIND), "The kinds of which not all jobs could be read"),
-  storeError: v.optional(described(text, "Why the store has refused a write")),
+  storeError: v.optional(described(text, "Why the broker has refused a write")),
 });
 
 interface ShownBody {

@@ -120,8 +120,8 @@ test("each piece of advice leads to finished work", async () => {
     ["1 failedmails", "1 job"],
   ]) {
     await follow(page, group);
-    await click(page, "Retry all found");
-    await click(page, `Retry ${many}`);
+    await click(page, "Redrive all found");
+    await click(page, `Redrive ${many}`);
     await sees(page, `${many} of mails`);
   }
   await drainUntil(() => finished.length >= 15);

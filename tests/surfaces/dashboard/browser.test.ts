@@ -99,7 +99,7 @@ test("a failed job is found by its error, read, retried, and run again", async (
   await sees(page, "browser.test.ts:");
   await sees(page, "Connecting to the mail server");
   isMailServerUp = true;
-  await click(page, "Retry");
+  await click(page, "Redrive");
   await sees(page, "1 job of mails is ready again");
   await sees(page, "Done");
   expect(await page.evaluate(() => document.body.textContent)).not.toContain("ada@example.com");
@@ -143,8 +143,8 @@ test("a search counts all that it finds, and only they are changed", async () =>
   await sees(page, "Found 7 jobs");
   expect((await page.$$("main .job")).length).toBe(5);
   await click(page, "Show all 7 in orders");
-  await click(page, "Retry all found");
-  await sees(page, "Retry 7 failed jobs of orders?");
+  await click(page, "Redrive all found");
+  await sees(page, "Redrive 7 failed jobs of orders?");
   await page.keyboard.press("Escape");
   await click(page, "Delete all found");
   await sees(page, "7 failed jobs with “declined” will be deleted");

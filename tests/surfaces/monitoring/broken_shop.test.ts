@@ -312,7 +312,7 @@ test.concurrent.each(Object.keys(HOSTS))("a broken shop is heard: %s", async (na
   for (const inMs of [3_000, 20_000]) await signUp(inMs);
   await host.refuseWrites(true);
   await reaches(host.storeSays, { kind: "store" });
-  await shows("The store refuses writes", false);
+  await shows("The broker refuses writes", false);
   await sees(page, host.storeSays, ".cause");
   await host.refuseWrites(false);
 

@@ -102,7 +102,7 @@ export function redriveAll(given: Queue): void {
 function redriveQuestion({ queue, sizes }: Queue): Question {
   const dead = sizes?.dead ?? 0;
   return {
-    title: `Retry all failed jobs of ${queue}?`,
+    title: `Redrive all failed jobs of ${queue}?`,
     text: (
       <p>
         <Many value={dead} noun="failed job" /> {dead === 1 ? "becomes" : "become"} ready, and may use all
@@ -110,7 +110,7 @@ function redriveQuestion({ queue, sizes }: Queue): Question {
         {(sizes?.ready ?? 0) > 0 && `They run after the ${count(sizes?.ready ?? 0)} that are ready now.`}
       </p>
     ),
-    verb: `Retry ${counted(dead, "job")}`,
+    verb: `Redrive ${counted(dead, "job")}`,
     async run() {
       return redriveNotice(queue, [await post<Redriven>(queuePath(queue, "redrive"))]);
     },
@@ -168,14 +168,14 @@ interface SomeJobs {
 /** Asks, then runs these dead letters again. */
 export function redriveSome({ queue, ids, about = "" }: SomeJobs): void {
   ask(() => ({
-    title: `Retry ${counted(ids.length, "failed job")} of ${queue}?`,
+    title: `Redrive ${counted(ids.length, "failed job")} of ${queue}?`,
     text: (
       <p>
         <Many value={ids.length} noun="failed job" /> {about} {ids.length === 1 ? "becomes" : "become"} ready,
         and may use all attempts again. The others stay.
       </p>
     ),
-    verb: `Retry ${counted(ids.length, "job")}`,
+    verb: `Redrive ${counted(ids.length, "job")}`,
     run: () => redriveIds(queue, ids),
   }));
 }

@@ -25,8 +25,8 @@ export function DrainsPage(props: Pick<History, "drains" | "notKeptBy">): JSX.El
     <>
       <h1 tabIndex={-1}>Drains</h1>
       <p class="intro">
-        A drain is a short run that ends before its time or its requests are used up, with every job settled.
-        A run of a workflow counts again after each wait.
+        A drain runs jobs until its queues are empty or its budget is used up. A run of a workflow counts
+        again after each wait.
       </p>
       {props.notKeptBy !== undefined ? (
         <p class="empty">

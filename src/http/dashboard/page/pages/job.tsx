@@ -100,7 +100,7 @@ function Actions({ queue, id, state, waitingFor, waitsFor, run, onCancel }: Job 
       )}
       {state === "dead" && (
         <button type="button" class="primary" onClick={() => redrive(queue, [id])}>
-          <Icon name="again" /> Retry
+          <Icon name="again" /> Redrive
         </button>
       )}
     </div>

@@ -216,7 +216,7 @@ function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
               class="primary"
               onClick={() => redrive(queue, redriven).then(() => setChosen(new Set()))}
             >
-              <Icon name="again" /> Retry {counted(redriven.length, "job")}
+              <Icon name="again" /> Redrive {counted(redriven.length, "job")}
             </button>
           )}
           {ids.length > 0 && canRemove && (

@@ -147,7 +147,7 @@ function JobActions({ queue, state, search, jobs }: JobActionsProps) {
       )}
       {jobs.every(canRedrive) && state === "dead" && (
         <button type="button" class="primary" onClick={redrive}>
-          <Icon name="again" /> Retry all{found}
+          <Icon name="again" /> Redrive all{found}
         </button>
       )}
     </div>

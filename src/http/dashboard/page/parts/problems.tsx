@@ -99,7 +99,7 @@ export function ProblemList({ queues, isStale }: ProblemsProps): JSX.Element {
   let title = checks === undefined ? "Checking the queues…" : "Not everything could be checked";
   if (isFine) title = `${queues.length === 1 ? "The queue is" : `All ${queues.length} queues are`} fine`;
   if (troubled > 0) title = `${counted(troubled, "queue")} need${troubled === 1 ? "s" : ""} a look`;
-  if (storeError) title = "The store refuses writes";
+  if (storeError) title = "The broker refuses writes";
   return (
     <section class="concerns">
       <h1 tabIndex={-1}>{title}</h1>
