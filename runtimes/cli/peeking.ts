@@ -81,7 +81,7 @@ function detailsOf(job: ListEntry, maxAttempts: number | undefined): string {
 /** Returns what happened to a job last, or will happen next, with the time. */
 function latestMoment({ enqueuedAt, dueAt, diedAt, doneAt, run }: ListEntry): [string, number] {
   if (doneAt !== undefined) return [run ? "ended" : "done", doneAt];
-  if (diedAt !== undefined) return ["died", diedAt];
+  if (diedAt !== undefined) return ["failed", diedAt];
   if (dueAt !== undefined && run?.status !== "paused") return ["due", dueAt];
   return ["enqueued", enqueuedAt];
 }

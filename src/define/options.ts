@@ -368,7 +368,7 @@ function assertFitsLease(
   purpose: string,
   times: Pick<ResolvedOptions, "settleWithinMs" | "timeoutMs" | "renew"> & { requestTimeoutMs: number },
   leaseMs: number,
-  given: HandlerOptions,
+  given: object = times,
 ): void {
   const { requestTimeoutMs, settleWithinMs, timeoutMs, renew } = times;
   if (!renew && timeoutMs !== undefined && timeoutMs + requestTimeoutMs >= leaseMs) {

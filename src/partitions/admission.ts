@@ -13,7 +13,7 @@ import { checkMembership, type WithBroker, WrongListError } from "./membership.t
 export type Admit = (name: string) => Promise<number>;
 
 const NEW_STORE =
-  "This partition has a new store. If it had jobs before, they are in the old one: check its URL, or run eddy move";
+  "This partition has a new broker. If it had jobs before, they are in the old one: check its URL, or run eddy move";
 
 export function admission(
   list: PartitionList,

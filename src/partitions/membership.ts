@@ -47,7 +47,7 @@ export async function checkMembership(
   // Another process may have begun to use the store since its record was read.
   if (used !== undefined && !(await isMember(used))) {
     throw new WrongListError(
-      `Partition ${used} has jobs from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${used}"], or hash over empty stores only`,
+      `Partition ${used} has jobs from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${used}"], or hash over empty brokers only`,
     );
   }
   const added: string[] = [];
@@ -130,12 +130,12 @@ async function hasRecord(list: PartitionList, name: string, broker: Broker): Pro
   if (stored === undefined) return false;
   if (stored.name !== name) {
     throw new WrongListError(
-      `The broker of partition ${name} is the store of partition ${stored.name}. Give each partition its own store, and keep its name`,
+      `The broker of partition ${name} is also that of partition ${stored.name}. Give each partition its own broker, and keep its name`,
     );
   }
   if (stored.hasMoved)
     throw new WrongListError(
-      `Partition ${name} has moved to another store. Use that URL, or move it back with eddy move`,
+      `Partition ${name} has moved to another broker. Use that URL, or move it back with eddy move`,
     );
   if (String(stored.hashed) === String(list.hashed)) return true;
   throw new WrongListError(

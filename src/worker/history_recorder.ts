@@ -121,7 +121,7 @@ export class HistoryRecorder {
     const { state, events, log } = this.#deps;
     const { acked, dead } = events.counters;
     const ends = this.#noted.done + this.#noted.dead - acked - dead;
-    const message = "The history has counted ends that the store did not confirm";
+    const message = "The history has counted ends that the broker did not confirm";
     try {
       if (ends > 0) ignoreRejection(log?.("warn", message, { queue: state.name, ends }));
     } catch {

@@ -3,7 +3,8 @@ import { expect, test } from "bun:test";
 import { sources } from "../support/imports.ts";
 import { shippedTexts } from "../support/texts.ts";
 
-const sentences = shippedTexts().filter(
+const texts = shippedTexts();
+const sentences = texts.filter(
   ({ place, text }) => /\w[,.:;]? \w/.test(text) && !/^adapters\/(postgres\/sql|redis\/scripts)/.test(place),
 );
 
@@ -31,4 +32,13 @@ test("only the deprecated calls themselves name a deprecated call", () => {
   // These are about jobs that use `job.step` already.
   const ofJobStep = /^src\/(compat\/|job\/saved|workflow\/check_queues|worker\/(active_job|verdicts))/;
   expect(placesWith(/\bjob\.(step|sleep|waitFor|invoke)\b/, ofJobStep)).toEqual([]);
+});
+
+test("texts say broker and redrive", () => {
+  expect(
+    placesWith(/\b(an?|the|this|another|own|new|empty) stores?\b|\brequeue/i, /^adapters\/rabbitmq/),
+  ).toEqual([]);
+  expect(texts.filter(({ place, text }) => place.includes("dashboard") && /^\s*Retry\b/.test(text))).toEqual(
+    [],
+  );
 });

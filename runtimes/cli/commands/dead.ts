@@ -10,7 +10,7 @@ export default defineQueueCommand({
   name: "dead",
   summary: "Show dead letters and why they failed",
   about:
-    "The oldest comes first, or with --newest the newest. `redrive` requeues dead letters, `clear --state failed` deletes them.",
+    "The oldest comes first, or with --newest the newest. `redrive` runs dead letters again, and `clear --state failed` deletes them.",
   isForWholeQueue: true,
   printsJsonLines: true,
   flags: { ...PEEK_FLAGS, newest: { kind: "switch", help: "show the newest first" } },

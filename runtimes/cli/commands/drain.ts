@@ -46,13 +46,13 @@ export default defineCommand({
   args: "[FILE]",
   summary: "Run jobs until the queues are empty or the budget is used up",
   about: `Runs the worker in FILE (default: ./worker.ts, .mts, .js or .mjs). At the end, jobs that did not start are released,
-and a report is printed to standard output. Log lines go to standard error. SIGTERM or SIGINT ends the run gracefully.`,
+and a report is printed to standard output. Log lines go to standard error. SIGTERM or SIGINT ends the drain gracefully.`,
   exits: {
     0: "no ready jobs are left (delayed jobs, and jobs that other workers hold, may be)",
     1: FAILED_HELP,
     [WORK_LEFT]:
       "ready jobs are left: the budget is used up, their queue is paused, or its limits keep them back",
-    [NEW_DEAD_LETTERS]: "jobs became dead letters in this run; `dead QUEUE` shows them",
+    [NEW_DEAD_LETTERS]: "jobs became dead letters in this drain; `dead QUEUE` shows them",
     ...SIGNAL_EXITS,
   },
   flags: {

@@ -105,7 +105,7 @@ export function rowsOf(
     ["enqueued", ...when(job.enqueuedAt)],
     ["expires", ...when(expiresMs === undefined ? undefined : job.enqueuedAt + Number(expiresMs))],
     ["due", ...when(run?.status === "paused" ? undefined : continuesAt(job))],
-    ["died", ...when(job.diedAt)],
+    ["ended", ...when(job.diedAt)],
     [run ? "ended" : "done", ...when(job.doneAt)],
     ["progress", ...json(progress)],
     run ? ["journal", ...journalLines(run, now, failure?.stack)] : ["steps", ...byName(job.steps)],

@@ -1,5 +1,5 @@
 /**
- * `redrive`: requeues dead letters.
+ * `redrive`: makes dead letters ready again.
  *
  * @module
  */
@@ -13,9 +13,10 @@ import { defineQueueCommand } from "../queue_command.ts";
 export default defineQueueCommand({
   name: "redrive",
   rest: "[ID…]",
-  summary: "Requeue dead letters",
-  about: `Requeues the dead letters with these IDs, or the oldest ones. Their attempts start again from 0. A run that started
-anything after its failure, such as an undo, stays a dead letter and is named on standard error. Use \`restart\` for it.`,
+  summary: "Run dead letters again",
+  about: `Makes the dead letters with these IDs ready again, or the oldest ones. Their attempts start again from 0.
+A run that started anything after its failure, such as an undo, stays a dead letter and is named on standard error.
+Use \`restart\` for it.`,
   exits: { 1: `an ID is not a dead letter, a run is refused, or the command ${FAILED_HELP}` },
   isForWholeQueue: true,
   flags: {
@@ -44,13 +45,13 @@ anything after its failure, such as an undo, stays a dead letter and is named on
         limit,
       );
       report(refused);
-      print(`Requeued ${counted(redriven, "job")}`, { redriven, refused });
+      print(`Redrove ${counted(redriven, "job")}`, { redriven, refused });
       return refused ? 1 : 0;
     }
     const { redriven, absent, refused } = await queue.redrive(rest);
     for (const id of absent) io.err(`"${printable(id)}" is not a dead letter`);
     report(refused);
-    print(`Requeued ${counted(redriven, "job")}`, { redriven, absent, refused });
+    print(`Redrove ${counted(redriven, "job")}`, { redriven, absent, refused });
     return absent.length > 0 || refused ? 1 : 0;
   },
 });

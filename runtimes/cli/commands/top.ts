@@ -25,7 +25,7 @@ export default defineCommand({
   summary: "Watch all queues",
   about: `Shows how many jobs each queue has, by how many jobs per second that changes, and how long the next job has waited.
 Queues that need attention come first: those with new dead letters, then those whose jobs wait long. Press q to end it.
-If the store keeps a history, it also shows the rates of all workers, and warns of queues that nothing drains.
+If the broker keeps a history, it also shows the rates of all workers, and warns of queues that nothing drains.
 ±/s is the change of the number before it, over the last ten seconds.
 
 With --url it asks the HTTP API of a worker instead of the broker. It then also shows what this worker does. The token

@@ -163,7 +163,7 @@ function checkWithoutToken(context: Context, address: Address, log: LogSink): vo
     throw new UsageError(
       context.shell.permits?.("env", "EDDY_TOKEN") === false
         ? "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env"
-        : "Missing EDDY_HTTP_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
+        : "Missing EDDY_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
     );
   }
   if (optional(context, "EDDY_TOKEN") !== undefined)

@@ -15,9 +15,9 @@ export async function assertSamePartition(from: Broker, to: Broker): Promise<voi
   const source = await partitionOf(from);
   const sharesKeys = hashed.length > 1 && hashed.includes(name);
   if (source === undefined ? !sharesKeys : source.name === name) return;
-  const origin = source === undefined ? "a store without partitions" : `partition ${source.name}`;
+  const origin = source === undefined ? "a broker without partitions" : `partition ${source.name}`;
   throw new CommandError(
-    `Cannot move the jobs of ${origin} into partition ${name}: their keys would lead to another store. Move them to an empty store`,
+    `Cannot move the jobs of ${origin} into partition ${name}: their keys would lead to another broker. Move them to an empty broker`,
   );
 }
 

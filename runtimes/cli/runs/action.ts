@@ -71,7 +71,7 @@ const DONE: Readonly<Record<BulkAction, string>> = {
   cancel: "Asked to cancel",
   pause: "Asked to pause",
   resume: "Asked to resume",
-  redrive: "Requeued",
+  redrive: "Redrove",
   restart: "Restarted",
   delete: "Deleted",
 };

@@ -37,7 +37,7 @@ export async function readStream(
   const length = Math.min(pages - first, MAX_PAGES);
   const names = Array.from({ length }, (_, page) => pageName(id, first + page));
   const { records = [] } = (length > 0 && (await queue.readRecords?.({ kind: "named", names }))) || {};
-  if (records.length < length) throw new Error("The store lacks a page of the stream");
+  if (records.length < length) throw new Error("The broker lacks a page of the stream");
   const values = new Map(records.map(({ name, value }) => [name, value]));
   const paged = names.map((name) => JSON.parse(values.get(name) as string)).join("");
   const hasMore = first + length < pages;

@@ -74,7 +74,7 @@ describe("a process with another list", () => {
     ["one more", () => files("a", "b", "c"), 'pass hashed: ["a","b"]'],
     ["one less", () => files("a"), "belongs to the list a, b, but this process hashes keys over a."],
     ["another order", () => files("b", "a"), "belongs to the list a, b"],
-    ["swapped stores", () => ({ a: file("b"), b: file("a") }), "is the store of partition"],
+    ["swapped stores", () => ({ a: file("b"), b: file("a") }), "is also that of partition"],
   ])("is refused: %s", async (_, partitions, message) => {
     await app(files("a", "b")).for("b").enqueue(mails, 1);
     const jobs = app(partitions());
@@ -98,7 +98,7 @@ describe("a process with another list", () => {
 
   test("is refused if two partitions have one store", async () => {
     await expect(fill(app({ a: file("a"), b: file("a") }), 1)).rejects.toThrow(
-      "Give each partition its own store",
+      "Give each partition its own broker",
     );
   });
 });
@@ -108,7 +108,7 @@ test("a list that was refused at its first use does not keep out the corrected o
     app({ a: file("b"), b: file("b") })
       .for("a")
       .enqueue(mails, 1),
-  ).rejects.toThrow("its own store");
+  ).rejects.toThrow("its own broker");
   expect(await fill(app(files("a", "b")), 1)).toHaveLength(2);
 });
 

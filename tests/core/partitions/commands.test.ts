@@ -321,8 +321,8 @@ describe("pause, resume and move", () => {
   test("a partition's new store is announced once", async () => {
     await using at = await filled({ "typo.ts": workerFile(TWO.replace("b.sqlite", "typo.sqlite")) });
     const stats = async () => (await at.run("stats", "--worker", "typo.ts", "--partition", "b")).err;
-    expect(await stats()).toContain("Partition b: This partition has a new store");
-    expect(await stats()).not.toContain("new store");
+    expect(await stats()).toContain("Partition b: This partition has a new broker");
+    expect(await stats()).not.toContain("new broker");
   });
 
   test("a store that its partition has left is refused, until the partition moves back", async () => {

@@ -302,7 +302,7 @@ describe("commands for operators", () => {
     expect(drained.out + drained.err).not.toContain("hush");
 
     const dead = await run("dead", "q");
-    expect(dead.out).toMatch(/^a {2}attempts 1 of 5, died .+Z: gone\\n\\x1b\[31mred\nb /);
+    expect(dead.out).toMatch(/^a {2}attempts 1 of 5, failed .+Z: gone\\n\\x1b\[31mred\nb /);
     expect(dead.out).not.toContain("hush");
     expect((await run("dead", "q", "--bodies", "--limit", "1")).out).toContain('\n  "hush"\n');
     const newest = await run("dead", "q", "--newest", "--limit", "1");
@@ -314,7 +314,7 @@ describe("commands for operators", () => {
     expect((await run("peek", "q", "--search", "blue")).out).toContain("errors of runs were not searched");
     expect(await run("redrive", "q", "c", "b", "b")).toEqual({
       code: 1,
-      out: "Requeued 1 job\n",
+      out: "Redrove 1 job\n",
       err: '"c" is not a dead letter\n',
     });
     expect((await run("clear", "q", "--state", "dead", "--state", "delayed")).out).toBe("Deleted 2 jobs\n");
@@ -338,9 +338,9 @@ describe("commands for operators", () => {
       { queue: "q", redriven: 2, absent: ["x", "\u001b[31m"] },
     ]);
     expect(some.err).toBe('"x" is not a dead letter\n"\\x1b[31m" is not a dead letter\n');
-    expect(await run("redrive", "q", "c")).toEqual({ code: 0, out: "Requeued 1 job\n", err: "" });
+    expect(await run("redrive", "q", "c")).toEqual({ code: 0, out: "Redrove 1 job\n", err: "" });
     await run("drain");
-    expect((await run("redrive", "q", "--limit", "3")).out).toBe("Requeued 3 jobs\n");
+    expect((await run("redrive", "q", "--limit", "3")).out).toBe("Redrove 3 jobs\n");
     expect((await run("redrive", "q", "--json")).out).toBe('{"queue":"q","redriven":1}\n');
   });
 });

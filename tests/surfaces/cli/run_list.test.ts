@@ -194,7 +194,7 @@ test("goes on after empty pages, and reports an action that fails half-way", asy
   });
   expect(await eddy(["runs", "q", "--action=redrive", "--yes", `--url=${server.url}`])).toEqual({
     code: 1,
-    out: "2 runs to redrive\nRequeued 1 run, 0 refused\n",
+    out: "2 runs to redrive\nRedrove 1 run, 0 refused\n",
     err: expect.stringMatching(/safe to repeat.*\n.*503\n$/),
   });
 });

@@ -54,7 +54,7 @@ test.each(["a broker", "the API"])("through %s", async (way) => {
   expect(await run("dead")).toMatch(
     new RegExp(`run failed.*Step "ship" failed.*\n  cannot be resumed: ${reason}`),
   );
-  const refusal = `Requeued 0 jobs\nCannot resume run bad: ${reason}. Use restart\n`;
+  const refusal = `Redrove 0 jobs\nCannot resume run bad: ${reason}. Use restart\n`;
   expect([await run("redrive"), await run("redrive", "bad")]).toEqual([`1 ${refusal}`, `1 ${refusal}`]);
   expect(await run("runs", "--state=dead")).toMatch(/^0 .*bad +failed/s);
   expect(await run("cancel", "bad")).toMatch(/^1 .*it has failed already. Use delete/);

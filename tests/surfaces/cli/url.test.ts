@@ -87,10 +87,10 @@ describe.each(["process", "workerd"] as const)("%s", (kind) => {
     await ok("pause", "broken");
     expect(await run("redrive", "broken", ...lines.match(/^\S+/gm)!.slice(1), "gone")).toEqual({
       code: 1,
-      out: "Requeued 60 jobs\n",
+      out: "Redrove 60 jobs\n",
       err: '"gone" is not a dead letter\n',
     });
-    expect(await ok("redrive", "broken")).toBe("Requeued 1 job\n");
+    expect(await ok("redrive", "broken")).toBe("Redrove 1 job\n");
   });
 
   test("groups and schedules", async () => {

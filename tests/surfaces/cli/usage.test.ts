@@ -207,7 +207,7 @@ describe("invalid usage exits with 2, says what is wrong and points to --help", 
     [["dead", "emails", "--worker", "."], "Invalid --worker: . is a folder\n"],
     [
       ["worker", EXAMPLE, "--http", "0.0.0.0:0", "--broker", "memory:"],
-      "Missing EDDY_HTTP_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1\n",
+      "Missing EDDY_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1\n",
     ],
     [
       ["worker", EXAMPLE, "--http", "x:y", "--broker", "memory:"],
