@@ -232,11 +232,13 @@ describe("doors", () => {
     "src/define/failed_job.ts",
     "src/define/json.ts",
     "src/define/json_losses.ts",
+    "src/job/error_groups.ts",
     "src/job/list/types.ts",
     "src/job/status.ts",
     "src/job/streams/parts.ts",
     "src/root_cause.ts",
     "src/worker/drain/past_drains.ts",
+    "src/worker/drain/report_words.ts",
     "src/worker/history/entries.ts",
   ];
   const partOf = (path: string): string | undefined => OUTER.find((folder) => path.startsWith(folder));

@@ -460,7 +460,7 @@ describe("a broker without some capabilities", () => {
       const error = await failure(producer.enqueueMany(work, jobs));
       expect(error).toBeInstanceOf(NotSupportedError);
       expect(error.message).toStartWith(
-        `The faulty broker does not support ${field}, which is set for job 1 of queue work`,
+        `The faulty broker does not support ${field.replace("Ms", "")}, which is set for job 1 of queue work`,
       );
       expect(world.broker.count()).toBe(0);
       await producer.enqueue(work, 1, others);

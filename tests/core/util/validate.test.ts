@@ -265,11 +265,11 @@ describe("a producer", () => {
       ],
       [
         (to) => to.enqueueMany(jobs, [untyped(null)]),
-        "Invalid options null for job 0 of queue jobs: expected an object of body, id, unique, key, tags, delayMs, maxDelayMs, expiresMs, priority, headers",
+        "Invalid options null for job 0 of queue jobs: expected an object of body, id, unique, key, tags, delay, maxDelay, expires, priority, headers",
       ],
       [
         (to) => to.enqueueRaw(jobs, [{ body: "1" }, untyped(5)]),
-        "Invalid options 5 for job 1 of queue jobs: expected an object of body, id, unique, key, tags, delayMs, maxDelayMs, expiresMs, priority, headers",
+        "Invalid options 5 for job 1 of queue jobs: expected an object of body, id, unique, key, tags, delay, maxDelay, expires, priority, headers",
       ],
       [
         (to) => to.enqueue(jobs, 1, untyped({ delayMS: 5 })),

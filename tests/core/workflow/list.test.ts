@@ -439,7 +439,7 @@ test("bad tags, filters and actions are refused", async () => {
     [add("a", "", { tags: [""] }), "Invalid tags.0"],
     [jobs.enqueue(plain, null, { tags: ["x"] }), "only runs of workflows have tags"],
     [jobs.enqueue(plain.queue, null, { tags: ["x"] }), "only runs of workflows have tags"],
-    [jobs.list({ state: "dead" as never }), 'expected one of "ready"'],
+    [jobs.list({ state: "lost" as never }), 'expected one of "ready"'],
     [jobs.list({ tags: ["x"] } as never), 'Did you mean "tag"?'],
     [jobs.list({ cursor: "next" }), "the cursor of the page before"],
     [jobs.list({ since: new Date(Number.NaN) }), "Invalid since"],

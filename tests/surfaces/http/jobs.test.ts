@@ -180,7 +180,7 @@ test("waiting for a result ends after `timeoutMs`", async () => {
   const app = openApp();
   await post(app, "/v1/queues/notes/jobs", "x", { "eddy-id": "slow" });
   expectRefusal(await ask(app, "/v1/queues/notes/jobs/slow/result?timeoutMs=1"), 504, "result-timeout");
-  for (const timeoutMs of ["0", "30001", "1s", ""]) {
+  for (const timeoutMs of ["0", "30001", "soon", ""]) {
     const answer = await ask(app, `/v1/queues/notes/jobs/slow/result?timeoutMs=${timeoutMs}`);
     expectRefusal(answer, 400, "invalid-option");
     expect(answer.json.error).toBe("Invalid timeoutMs: expected whole milliseconds from 1 to 30000");

@@ -11,7 +11,7 @@ describe("an enqueue", () => {
     for (const type of ["application/json", "application/x-ndjson"]) {
       const answer = await post(app, JOBS, GOOD, { "Content-Type": type, "Eddy-Dely-Ms": "60000" });
       expectRefusal(answer, 400, "invalid-option", "60000");
-      expect(answer.json.error).toBe('Unknown option "eddy-dely-ms". Did you mean "eddy-delay-ms"?');
+      expect(answer.json.error).toBe('Unknown option "eddy-dely-ms". Did you mean "eddy-delay"?');
     }
     const other = await post(app, JOBS, GOOD, { "Eddy-Colour": "red" });
     expect(other.json.error).toBe(

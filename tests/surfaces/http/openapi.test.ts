@@ -10,6 +10,9 @@ import { ask, openApp } from "./fixture.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 
+/** For a time in milliseconds, the app suggests the duration that stands for it. */
+const asSuggested = (name: string) => (name === "maxMs" ? "maxTime" : name.replace(/(Ms|-ms)$/, ""));
+
 test("every route of the app is described in tools/openapi/operations.ts, and nothing else", () => {
   const routes = openApp()
     .routes.filter(({ method }) => method !== "ALL")
@@ -30,12 +33,12 @@ test("the app knows the parameters, headers and options that are described, and 
         expect([path, status, json.code]).toEqual([path, 400, "invalid-option"]);
         return /Use one of (.+)/.exec(String(json.error))?.[1]?.split(", ") ?? [];
       };
-      const named = (place: string) => parameters.filter((one) => one.in === place).map(({ name }) => name);
+      const named = (place: string) => parameters.filter((one) => one.in === place).map(({ name }) => asSuggested(name));
       expect(await known("?nonsense=1", {})).toEqual(named("query"));
       if (named("header").length > 0)
         expect(await known("", { "eddy-nonsense": "1" })).toEqual(named("header"));
       const options = requestBody?.content["application/json"]?.schema?.properties;
-      if (options !== undefined) expect(await known("", {}, '{"nonsense":1}')).toEqual(Object.keys(options));
+      if (options !== undefined) expect(await known("", {}, '{"nonsense":1}')).toEqual(Object.keys(options).map(asSuggested));
     }
   }
 });

@@ -107,7 +107,7 @@ test("the read token sees the list and the timeline, but no value and no log lin
 
 test("bad filters are refused", async () => {
   const { api } = await served();
-  for (const query of ["state=dead", "tag=", "limit=0", "cursor=x", "since=today", "tags=a"])
+  for (const query of ["state=lost", "tag=", "limit=0", "cursor=x", "since=today", "tags=a"])
     expectRefusal(await ask(api, `/v1/runs?${query}`), 400, "invalid-option");
   for (const [action, body] of [
     ["cancel", "{}"],
