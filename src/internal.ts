@@ -102,7 +102,7 @@ export {
 } from "./job/groups/lookup.ts";
 export { limitedKeys, limitKey } from "./job/key_limits.ts";
 export { FOR_MS, pausedKeys, pauseKey, resumeKey } from "./job/paused_keys/changes.ts";
-export { CLEARED_STATE, JOB_STATES, clearQueue, countJobs, pauseQueue } from "./producer/queue_control.ts";
+export { CLEARED_STATE, clearQueue, countJobs, JOB_STATES, pauseQueue } from "./producer/queue_control.ts";
 export {
   MAX_REDRIVEN,
   type Redriven,
@@ -117,12 +117,12 @@ export { managing } from "./schedules/managing.ts";
 // History and problems
 
 export {
-  type Remedy,
   MAX_RUNS,
   type Problem,
   type ProblemKind,
   type Problems,
   problemsOf,
+  type Remedy,
   TROUBLES,
   type TroubledRuns,
   troubledRuns,

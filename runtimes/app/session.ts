@@ -6,8 +6,8 @@
 import type { Broker } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { EnqueueError, isEddyError } from "../../src/errors.ts";
-import type { DrainFunction } from "../../src/partitions/drains.ts";
 import type { LogSink } from "../../src/log.ts";
+import type { DrainFunction } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
 import { Producer } from "../../src/producer/producer.ts";
 import {

@@ -9,6 +9,7 @@ import { RUN_HEADER } from "../../define/checked.ts";
 import { isUsersQueue } from "../../diagnostics.ts";
 import { NotSupportedError, notSupported } from "../../errors.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
+import { isInGroup } from "../../job/error_groups.ts";
 import {
   AFTER_ALL_PLACES,
   ALL_RUNS_PREFIX,
@@ -21,7 +22,6 @@ import {
   timeOf,
 } from "../../job/list/entries.ts";
 import { FAILING, type ListedRun, type RunFilter, type RunPage, withoutTurn } from "../../job/list/types.ts";
-import { isInGroup } from "../../job/error_groups.ts";
 import { isRun, readSaved } from "../../job/saved.ts";
 import { STATUSES, statusOf } from "../../job/status.ts";
 import { offers, supports } from "../../port/capabilities.ts";

@@ -61,7 +61,9 @@ describe("an app with a token", () => {
           requireToken: true,
           ...token,
         }),
-      ).toThrow("Missing token for HTTP (EDDY_TOKEN or EDDY_HTTP_TOKEN): expected printable ASCII without spaces");
+      ).toThrow(
+        "Missing token for HTTP (EDDY_TOKEN or EDDY_HTTP_TOKEN): expected printable ASCII without spaces",
+      );
     }
   });
 });

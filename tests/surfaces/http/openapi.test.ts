@@ -33,12 +33,14 @@ test("the app knows the parameters, headers and options that are described, and 
         expect([path, status, json.code]).toEqual([path, 400, "invalid-option"]);
         return /Use one of (.+)/.exec(String(json.error))?.[1]?.split(", ") ?? [];
       };
-      const named = (place: string) => parameters.filter((one) => one.in === place).map(({ name }) => asSuggested(name));
+      const named = (place: string) =>
+        parameters.filter((one) => one.in === place).map(({ name }) => asSuggested(name));
       expect(await known("?nonsense=1", {})).toEqual(named("query"));
       if (named("header").length > 0)
         expect(await known("", { "eddy-nonsense": "1" })).toEqual(named("header"));
       const options = requestBody?.content["application/json"]?.schema?.properties;
-      if (options !== undefined) expect(await known("", {}, '{"nonsense":1}')).toEqual(Object.keys(options).map(asSuggested));
+      if (options !== undefined)
+        expect(await known("", {}, '{"nonsense":1}')).toEqual(Object.keys(options).map(asSuggested));
     }
   }
 });
