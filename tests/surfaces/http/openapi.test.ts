@@ -11,7 +11,7 @@ import { ask, openApp } from "./fixture.ts";
 const ROOT = resolve(import.meta.dir, "../../..");
 
 /** For a time in milliseconds, the app suggests the duration that stands for it. */
-const asSuggested = (name: string) => (name === "maxMs" ? "maxTime" : name.replace(/(Ms|-ms)$/, ""));
+const asSuggested = (name: string) => (name === "maxMs" ? "maxTime" : name.replace(/(?<!In)Ms$|-ms$/, ""));
 
 test("every route of the app is described in tools/openapi/operations.ts, and nothing else", () => {
   const routes = openApp()
