@@ -4,9 +4,47 @@
  * @module
  */
 
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
 import type { BrokerQueue, JobState, QueueSizes } from "../broker.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
-import { CLEARED_STATE, FOR_MS, ID, JOB_STATES, KEY_LIMIT, LIMITS, LIMIT_DURATIONS, MAX_MINUTES, MAX_REDRIVEN, PAGE_CURSOR, TROUBLES, activityOf, clearQueue, countJobs, firstLines, limitKey, limitedKeys, listedJob, listedPage, mustSupport, pauseKey, pauseQueue, pausedKeys, peekJobs, redriveByIds, redriveOldest, resumeKey, suspicionsOf, troubledRuns, type ControlTarget, type QueueActivity, type QueueReading, type Redriven, type StoredHistory, type TroubledRuns } from "../internal.ts";
+import {
+  activityOf,
+  CLEARED_STATE,
+  type ControlTarget,
+  clearQueue,
+  countJobs,
+  FOR_MS,
+  firstLines,
+  ID,
+  JOB_STATES,
+  KEY_LIMIT,
+  LIMIT_DURATIONS,
+  LIMITS,
+  limitedKeys,
+  limitKey,
+  listedJob,
+  listedPage,
+  MAX_MINUTES,
+  MAX_REDRIVEN,
+  mustSupport,
+  PAGE_CURSOR,
+  pausedKeys,
+  pauseKey,
+  pauseQueue,
+  peekJobs,
+  type QueueActivity,
+  type QueueReading,
+  type Redriven,
+  redriveByIds,
+  redriveOldest,
+  resumeKey,
+  type StoredHistory,
+  suspicionsOf,
+  TROUBLES,
+  type TroubledRuns,
+  troubledRuns,
+} from "../internal.ts";
 import type { QueueStats, RunningWorker } from "../mod.ts";
 import type { Platform } from "../platform.ts";
 import { searchFor } from "../util/search.ts";
@@ -14,11 +52,19 @@ import { oneOf, options, whole, wholeText } from "../util/validate.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { CHANGE_METHODS, READ_METHODS, Refusal, assertNoParameters, brokerRefusal, jsonOptionsOf, parametersOf, refuseOtherMethods, withDurations } from "./request.ts";
+import {
+  assertNoParameters,
+  brokerRefusal,
+  CHANGE_METHODS,
+  jsonOptionsOf,
+  parametersOf,
+  READ_METHODS,
+  Refusal,
+  refuseOtherMethods,
+  withDurations,
+} from "./request.ts";
 import { readWithinLimit } from "./request_limit.ts";
 import type { ReportHistory } from "./stored_history.ts";
-import { Hono } from "hono/tiny";
-import * as v from "valibot";
 
 export const QUEUES_PARAMETERS = options({
   cursor: v.optional(wholeText(0), "0"),

@@ -24,7 +24,10 @@ export async function commandsOf(commands: Commands): Promise<Entry[]> {
       Object.keys(exits).flatMap((codes) => codes.split(", ")),
     );
     for (const [flagName, flag] of Object.entries<Flag>({ ...flags, ...ENV_FLAGS })) {
-      add(`${name} --${flagName}`, flag.kind === "choice" ? flag.of : [flag.kind]);
+      add(
+        `${name} --${flagName}`,
+        flag.kind === "choice" ? [...flag.of, ...(flag.alsoTakes ?? [])] : [flag.kind],
+      );
     }
   }
   return entries;

@@ -5,13 +5,13 @@
  * @module
  */
 
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import type { EngineUnderTest, Harness } from "../../../adapters/conformance/case.ts";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SqliteBroker, type SqlSource } from "../../../adapters/sqlite/mod.ts";
 import { NATS_LACKS } from "./nats_engine.ts";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {

@@ -581,8 +581,8 @@ export const CORE: readonly Mutant[] = [
     name: "no-batch-without-a-second-attempt",
     loses: "a batch is refused where a crash would dead-letter jobs that never started",
     file: "src/define/options.ts",
-    search: "if (oneByOne && prefetch !== 1) {",
-    replace: "if (maxAttempts === 1 && prefetch === 0) {",
+    search: 'if (startsAtOnce && (prefetch === "auto" || prefetch > batchSize))',
+    replace: "if (startsAtOnce && prefetch === 0)",
     tests: ["tests/core/define/options.test.ts"],
   },
   {

@@ -360,5 +360,5 @@ test("without a definition, every valid queue name is served", async () => {
   const app = openApp({ definition: undefined as never });
   expect((await post(app, "/v1/queues/anything/jobs", "[1]")).status).toBe(201);
   expectRefusal(await post(app, "/v1/queues/anything/jobs", "no json"), 422, "invalid-body");
-  expectRefusal(await post(app, "/v1/queues/any.thing/jobs", "[1]"), 404, "unknown-queue", "any.thing");
+  expectRefusal(await post(app, "/v1/queues/any~thing/jobs", "[1]"), 404, "unknown-queue", "any~thing");
 });

@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { QueueRules } from "../../../broker.ts";
+
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 const FEW_DIGITS = new Intl.NumberFormat("en", { maximumSignificantDigits: 2 });

@@ -3,11 +3,23 @@
  *
  * @module
  */
+
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
 import type { ListedJob } from "../../../../internal.ts";
 import { useCanChange, useLacks } from "../access.ts";
-import { changeFound, changeLimits, clear, pause, redriveAll, redriveSome, removeSome, resume } from "../actions.tsx";
-import { failedAttempts, quotient, summed, type Board, type BoardQueue } from "../board.ts";
+import {
+  changeFound,
+  changeLimits,
+  clear,
+  pause,
+  redriveAll,
+  redriveSome,
+  removeSome,
+  resume,
+} from "../actions.tsx";
+import { type Board, type BoardQueue, failedAttempts, quotient, summed } from "../board.ts";
 import { average, count, duration, rulesText, waiting } from "../format.ts";
 import { Chart, Range, type RangeProps } from "../parts/chart.tsx";
 import { ClaimPicture } from "../parts/claim.tsx";
@@ -16,10 +28,8 @@ import { Keys } from "../parts/keys.tsx";
 import { Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
-import { JobList, LastFailures, STATE_NAMES, canRedrive } from "./jobs.tsx";
+import { canRedrive, JobList, LastFailures, STATE_NAMES } from "./jobs.tsx";
 import { ScheduleTable } from "./schedules.tsx";
-import type { JSX } from "preact";
-import { useState } from "preact/hooks";
 
 const STATES = Object.entries(STATE_NAMES) as [JobState, string][];
 
