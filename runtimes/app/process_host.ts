@@ -9,7 +9,6 @@ import { getPath } from "hono/utils/url";
 import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
-import type { LogSink } from "../../src/log.ts";
 import { logIn } from "../../src/partitions/definition.ts";
 import { callable, validateValue } from "../../src/util/validate.ts";
 import { withListener } from "../../src/worker/listeners.ts";
@@ -140,18 +139,9 @@ async function openSession(
     );
   }
   const warning = broker === undefined && spec.kind === "sqlite" ? unloadedBrokerWarning() : undefined;
-  if (warning !== undefined) logOf(worker)("warn", warning, {});
+  if (warning !== undefined) (log ?? consoleLog)("warn", warning, {});
   const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
   return new Session(connection, platform, worker, budget, log);
-}
-
-function logOf(worker: () => WorkerDefinition): LogSink {
-  try {
-    return worker().log ?? consoleLog;
-  } catch {
-    // An app that only enqueues may have no worker, or lack the variables to define it.
-    return consoleLog;
-  }
 }
 
 async function isBrokerRefusal(response: Response): Promise<boolean> {

@@ -16,8 +16,7 @@ export async function finishedEarly(
   returned: Returned | undefined,
   skippedFrom: number,
 ): Promise<Conclusion | undefined> {
-  // The usual warning would advise to await the skipped calls.
-  const ending = await finished({ ...run, log: { ...run.log, warn() {} } }, returned);
+  const ending = await finished(run, returned, true);
   if (ending === undefined) return undefined;
   const { journal, log } = run;
   if (returned && !journal.halt) log.warn(ENDED_EARLY, { call: journal.calls[skippedFrom]?.label });

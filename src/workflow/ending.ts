@@ -38,10 +38,11 @@ import { type Conclusion, goingOn, type RunState, setStatus, suspended } from ".
 export async function finished(
   { journal, log, now }: RunState,
   returned: Returned | undefined,
+  hasSkippedCalls: boolean = false,
 ): Promise<Conclusion | undefined> {
   if (journal.halt !== undefined || returned === undefined) return halted(journal, now);
   const dropped = [...journal.open].filter(({ kind }) => kind !== "child").map(({ label }) => label);
-  if (dropped.length > 0)
+  if (dropped.length > 0 && !hasSkippedCalls)
     log.warn("The workflow has returned before these waits. Await them, or use run.race", {
       waits: dropped.slice(0, 10).join(", "),
     });
