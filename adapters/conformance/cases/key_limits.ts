@@ -91,6 +91,11 @@ export const keyLimitCases: readonly ConformanceCase[] = [
       same(ids(await takeDue(queue, 1)), ["a2"], "after one interval of a looser rate");
       await other.limitKey?.("a");
       same(ids(await takeDue(queue, 2)), ["a3", "a4"], "without its rate");
+      await other.limitKey?.("c", { rate: DAILY });
+      await put(queue, ...ofKey("c", 2));
+      for (const verdict of [RELEASE, RELEASE, ACK]) await settle(queue, await takeDue(queue, 1), verdict);
+      await other.limitKey?.("c");
+      same(ids(await takeDue(queue, 1)), ["c2"], "after the job before it was delivered three times");
     },
   },
   {

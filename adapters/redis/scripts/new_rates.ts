@@ -1,6 +1,9 @@
 import { PERIOD_FACTOR } from "../../kit/rate.ts";
 import { lua } from "./lua.ts";
 
+/** A job that waits for its key's rate is still found after this many repeated deliveries of that key. */
+const MAX_REPEATS = 100;
+
 /** The Lua code that shortens the waits which the old rules of a queue have caused. */
 export const NEW_RATES = lua`
 -- See underNewRate in kit/rate.ts.
@@ -12,17 +15,22 @@ local function under_new_rate(rate)
 end
 
 -- Returns the jobs that are delayed until their keys may start again. A retry has a time of its own.
-local function paced_jobs(starts_by_key)
-  local records, is_read = {}, {}
-  for _, starts in pairs(starts_by_key) do
-    -- The due time was rounded up, and the stored start to three decimals.
-    for due = math.ceil(starts), math.floor(starts) + 1 do
-      local unread = is_read[due] and {} or call('ZRANGEBYSCORE', DELAYED, whole(due), whole(due))
-      for _, record in ipairs(unread) do
-        local _, key, in_turn = marks(record)
-        if in_turn and math.abs(due - (starts_by_key[key] or 0)) <= 1 then records[#records + 1] = record end
+local function paced_jobs(starts_by_key, interval, latest)
+  local records, keys_by_due = {}, {}
+  for key, last in pairs(starts_by_key) do
+    -- Each repeated delivery has moved the key's start by an interval, but not its delayed job.
+    for starts = last, math.max(latest, last - ${MAX_REPEATS} * interval), -interval do
+      -- The due time was rounded up, and the stored start to three decimals.
+      for due = math.ceil(starts - 0.1), math.ceil(starts + 0.1) do
+        keys_by_due[due] = keys_by_due[due] or {}
+        keys_by_due[due][key] = true
       end
-      is_read[due] = true
+    end
+  end
+  for due, keys in pairs(keys_by_due) do
+    for _, record in ipairs(call('ZRANGEBYSCORE', DELAYED, whole(due), whole(due))) do
+      local _, key, in_turn = marks(record)
+      if in_turn and keys[key] then records[#records + 1] = record end
     end
   end
   return records
@@ -45,7 +53,8 @@ local function under_new_key_rate(old, rate, own_key)
       add_pair(paces, latest, key)
     end
   end
-  for _, record in ipairs(paced_jobs(starts_by_key)) do add_pair(jobs, latest, record) end
+  local paced = paced_jobs(starts_by_key, old.perMs * ${PERIOD_FACTOR} / old.jobs, tonumber(latest))
+  for _, record in ipairs(paced) do add_pair(jobs, latest, record) end
   -- The jobs come first, because only the old paces lead to them.
   in_parts(must, 'ZADD', DELAYED, jobs)
   if #jobs > 0 and indexed_keys[DELAYED] then insist({'UNLINK', DELAYED .. ':ids'}) end
