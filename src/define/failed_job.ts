@@ -34,7 +34,8 @@ export interface FailedJob<Body = unknown> {
   readonly id: string;
   /**
    * The body as it was enqueued, without its schema's changes. Unset for bytes, for a body that cannot be
-   * read, and for one of more than 64 kB. `find` has those. Keep it out of logs, like any other body.
+   * read, and for one of more than 64 kB. `find` has those. Keep it out of logs, like any other body. A run
+   * that has continued reports its last body.
    */
   readonly body?: Body | undefined;
   readonly key?: string | undefined;

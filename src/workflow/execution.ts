@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Verdict } from "../broker.ts";
+import type { Delivery, RawBody, Verdict } from "../broker.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import { decodeValue } from "../define/values.ts";
 import { MAX_CRASHES, type Workflow } from "../define/workflow.ts";
@@ -66,7 +66,8 @@ export class Execution implements RunEngine {
   readonly #job: RunJob;
   readonly #context: JobContext;
   readonly #workflow: Workflow;
-  // These three are replaced once the journal is loaded.
+  // These four are replaced once the journal is loaded.
+  #delivery: Delivery;
   #journal = new Journal([]);
   #replay: Replay;
   #attempts: Attempts;
@@ -92,6 +93,7 @@ export class Execution implements RunEngine {
     this.#context = context;
     this.#workflow = workflow;
     this.#startedAt = this.#now;
+    this.#delivery = job.delivery;
     this.#isAlone = runsAlone(job.delivery);
     this.work = new RunStore(context, job, this.#wake, (state) =>
       runSummaryOf(state, this.#journal, this.#replay.blockedAt, this.work.text.fields.reason),
@@ -105,11 +107,11 @@ export class Execution implements RunEngine {
   }
 
   get #run(): RunState {
-    const { delivery, log } = this.#job;
+    const { log } = this.#job;
     const { text, outbox } = this.work;
     return {
       context: this.#context,
-      delivery,
+      delivery: this.#delivery,
       job: this.#job,
       log,
       journal: this.#journal,
@@ -212,6 +214,8 @@ export class Execution implements RunEngine {
     if (isNew) this.#journal.add(beginning(this.#now, seedOf(queue.name, delivery), saved.inherits));
     if (isNew && hasExpired(delivery, this.#now))
       this.#journal.add({ type: "halt", at: this.#now, ...RUN_EXPIRED });
+    const { body } = this.#journal;
+    if (body !== undefined) this.#delivery = { ...delivery, body: decodeValue(body) as RawBody };
     this.#attempts = this.#newAttempts();
     this.#replay = new Replay(this.#journal, this.#replayHost());
     if (this.#interruption) this.abort(this.#interruption);

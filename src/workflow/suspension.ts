@@ -37,6 +37,7 @@ export const OUTSIDE_STEPS = "code outside steps";
 /** A run at the end of a delivery. */
 export interface RunState {
   readonly context: JobContext;
+  /** Has the body of this journal. After `run.continue`, or in a next run, the broker has an earlier one. */
   readonly delivery: Delivery;
   readonly job: Pick<RunJob, "key" | "tags">;
   readonly log: Log;

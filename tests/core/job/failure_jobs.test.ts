@@ -5,6 +5,7 @@ import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import type { RawBody } from "../../../src/broker.ts";
 import { defineWorker, drain, type FailedJob, PermanentError, queue } from "../../../src/mod.ts";
+import { app } from "../workflow/app.ts";
 
 const SETTINGS = { leaseMs: 30_000, requestTimeoutMs: 1_000, dedupeWindowMs: 0 };
 const fail = () => Promise.reject(new PermanentError("no luck"));
@@ -44,6 +45,24 @@ test.each([false, true])(
     expect(logs + JSON.stringify(error)).not.toMatch(/\bada\b/i);
   },
 );
+
+test("a run that has continued reports the body that it has failed with", async () => {
+  const one = await app("cron", (run) => (run.body === 1 ? run.continue(2) : fail()), { body: 1 });
+  await one.after();
+  expect(one.failures).toMatchObject([{ body: 2 }]);
+});
+
+test("each run under one id reports its own body", async () => {
+  const one = await app("cron", async (run) => {
+    await run.receive("go");
+    await run.step("hold", () => {}, { undo() {} });
+    await fail();
+  });
+  for (const body of ["second", "second", "third"])
+    await one.jobs.send(one.runs, "r", "go", null, { start: { body, again: true } });
+  await one.after();
+  expect(one.failures.map(({ body }) => body)).toEqual([null, "second", "third"]);
+});
 
 test("large numbers keep their digits", async () => {
   expect((await alertOf("[12345678901234567890]")).text).toContain('"body":[12345678901234567890]');
