@@ -21,6 +21,7 @@ import { inMilliseconds } from "../../src/util/duration.ts";
 import { isRecord, options, validate } from "../../src/util/validate.ts";
 import { BUDGET_LIMITS, checkedBudget, chosenQueues, QUEUE_NAMES } from "../../src/worker/drain/options.ts";
 import { consoleLog } from "../console_log.ts";
+import { harmless } from "../workers/console_log.ts";
 import { type CronOptions, cronRoute } from "./cron_route.ts";
 import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
 import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
@@ -97,7 +98,13 @@ export function jobsOn<Own extends Host>(
   given: JobsOptions,
   newContext: () => AsyncContext | undefined,
 ): JobsParts<Own> {
-  const waitUntil = (work: Promise<unknown>): void => void host.waitUntil(Promise.resolve(work));
+  // On a server, an unhandled rejection would end the process.
+  const waitUntil = (work: Promise<unknown>): void => {
+    const log = harmless(settings.log ?? consoleLog);
+    const report = (error: unknown): void =>
+      log("error", "Work that was given to waitUntil has failed", { error: describeThrown(error) });
+    host.waitUntil(Promise.resolve(work).catch(report));
+  };
   const settings = resolveSettings(given, newContext, waitUntil);
   const seam: TestSeam = {};
   const { partitions } = settings;

@@ -256,3 +256,15 @@ test("enqueues although the worker cannot be defined in this process", async () 
 test("takes the worker's grace as a duration", () => {
   expect(create({ queues: [doubles], grace: "5s" }).worker().graceMs).toBe(5_000);
 });
+
+test("work that fails after it was given to the context's waitUntil is logged, and ends no process", async () => {
+  const lines: unknown[] = [];
+  const jobs = create({
+    queues: [doubles],
+    context: ({ waitUntil }) => waitUntil(Promise.reject(new Error("no traces"))),
+    log: (level, _, { error }) => void (level === "error" && lines.push(error)),
+  });
+  await jobs.enqueue(doubles, 21);
+  expect(await jobs.drain()).toMatchObject({ acked: 1 });
+  expect(lines).toEqual(["Error: no traces"]);
+});
