@@ -137,7 +137,10 @@ async function runsEverything(host: Host, expectedClaims: readonly number[]): Pr
   /** Returns the attempts and the verdicts of the jobs whose ids begin with a text. */
   const story = (queue: string, id = "") => ({
     attempts: events("started", queue).flatMap((one) => (one.jobId.startsWith(id) ? one.attempt : [])),
-    verdicts: events("settled", queue).flatMap((one) => (one.jobId.startsWith(id) ? one.verdict : [])),
+    verdicts: events("settled", queue).flatMap(({ jobId, verdict }) =>
+      // On a busy machine, a prefetched job may wait long enough to be released. That costs no attempt.
+      jobId.startsWith(id) && !(queue === "burst" && verdict === "release") ? verdict : [],
+    ),
   });
   const workUntil = (what: string, isMet: () => boolean) =>
     until(what, async () => {

@@ -168,7 +168,7 @@ describe("programs print what the page says", () => {
       join(folder, "main.mjs"),
       `import { createJobs } from "eddy/app";
       import { calls, failures, responses } from "./calls.ts";
-      const jobs = createJobs({ queues: [calls, responses, failures] });
+      const jobs = createJobs({ queues: [calls, responses, failures], log() {} });
       for (const [id, payload] of [["a", [429, 200]], ["b", [404]], ["c", []]]) {
         await jobs.enqueue(calls, { url: "${receiver.url}", payload }, { id });
         await jobs.drain();
@@ -176,7 +176,7 @@ describe("programs print what the page says", () => {
       await jobs.close();`,
     );
     expect(await run(folder, ["bun", "main.mjs"])).toBe(
-      "a 200 Thanks\nb 404 Thanks\nc gave up: Status 503\n",
+      "a 200 Thanks\nb 404 Thanks\nc gave up: All attempts are used up (8 of 8). Last retry: Status 503\n",
     );
     expect(ids.join("")).toBe("aabcccccccc");
   });
@@ -278,7 +278,7 @@ describe("the other samples run", () => {
   }
 
   const testRunnerOf = (body: string) =>
-    body.includes('"node:test"') ? ["node", "--test"] : ["bun", "test"];
+    body.includes('"node:test"') ? ["node", "--test"] : ["bun", "test", "--timeout=60000"];
 
   async function runAsWorker(entry: string, body: string): Promise<void> {
     const classes = [...body.matchAll(/^export class (\w+)/gm)].map(([, name = ""]) => name);

@@ -312,7 +312,7 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
   {
     name: "a branch on run.now() survives its sleep",
     app: ({ record }) => {
-      const reminders = queue("run-reminders").workflow(async (run) => {
+      const reminders = queue("run-clocks").workflow(async (run) => {
         const dueAt = (await run.step("plan", () => run.now())) + 300;
         const askedAt = run.now();
         const stored = await run.step("store", () => askedAt);

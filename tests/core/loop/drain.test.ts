@@ -289,7 +289,9 @@ describe("an invalid budget", () => {
               budget: { [field]: value as number },
             },
           ),
-        ).rejects.toThrow(`Invalid budget.${field} ${is} to drain: expected a whole number, 1 or more`);
+        ).rejects.toThrow(
+          `Invalid budget.${field} ${is} to drain: expected ${field.endsWith("Ms") ? "whole milliseconds" : "a whole number"}, 1 or more`,
+        );
       }
     }
     expect(world.broker.requests).toBe(0);

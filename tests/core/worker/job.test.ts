@@ -169,7 +169,7 @@ describe("a timeout", () => {
       id: bad,
       attempts: 3,
       error: expect.stringMatching(
-        /^JobTimeoutError: .*500, and ignored its aborted signal; pass job.signal on$/,
+        /^JobTimeoutError: .*500 ms, and ignored its aborted signal; pass job.signal on$/,
       ),
     });
     await world.platform.run(worker.stop());
