@@ -127,10 +127,11 @@ export function cron<Input>(
 }
 
 function checkedInterval(text: string, purpose: string): Interval {
-  const interval = typeof text === "string" ? toInterval(text) : undefined;
+  if (typeof text !== "string") throw invalid("interval", text, purpose, 'expected a text, such as "30s"');
+  const interval = toInterval(text);
   if (interval !== undefined) return interval;
-  const expected = Number.isNaN(parseDuration(String(text)))
-    ? expectedDuration(String(text))
+  const expected = Number.isNaN(parseDuration(text))
+    ? expectedDuration(text)
     : "a time that is 1 to 999,999 whole seconds, minutes, hours or days";
   throw invalid("interval", text, purpose, `expected ${expected}`);
 }

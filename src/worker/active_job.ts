@@ -18,7 +18,7 @@ import { DEFAULT_KEEP_DONE, type KeepDoneOptions } from "../define/options.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../define/wait_options.ts";
 import type { RunsWorkflows, Workflow } from "../define/workflow.ts";
-import { InvalidOptionError, type OutOfBudgetError } from "../errors.ts";
+import { describeThrown, InvalidOptionError, type OutOfBudgetError } from "../errors.ts";
 import { inheritedFrom, type JobHeaders } from "../job/enqueue/headers.ts";
 import { planFollowUps } from "../job/enqueue/new_groups.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
@@ -219,13 +219,13 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     this.#decide({
       kind: "retry",
       delayMs,
-      reason: reason === undefined ? undefined : String(reason),
+      reason: reason === undefined ? undefined : describeThrown(reason),
       isFree,
     });
   }
 
   deadLetter(reason: string): void {
-    this.#decide({ kind: "dead", reason: String(reason) });
+    this.#decide({ kind: "dead", reason: describeThrown(reason) });
   }
 
   #decide(decision: Outcome): void {

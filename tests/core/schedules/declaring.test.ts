@@ -18,6 +18,7 @@ test("what cannot work is refused with the reason", () => {
       () => every("a", "5 months", work, {}),
       'Invalid interval "5 months" for schedule a: expected a number and a unit',
     ],
+    [() => every("a", 2_000 as never, work, {}), "Invalid interval 2000 for schedule a: expected a text"],
     [() => every("a", "0s", work, {}), 'Invalid interval "0s"'],
     [
       () => cron("a", "61 * * * *", work, {}),
