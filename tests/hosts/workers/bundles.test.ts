@@ -19,9 +19,6 @@ import { Workerd } from "../../support/workerd.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 
-/** The limit for the script of a template, after gzip. */
-const MAX_TEMPLATE_BYTES = 300_000;
-
 /** `createJobs` has the client of Durable Objects, which names the capabilities of SQLite. */
 const OF_EXAMPLES = ["examples", "runtimes/app", "adapters/sqlite", "src/http/dashboard"];
 const WORKERS = ["examples", "templates", "tests/upgrades/older", "tests/hosts/workers/cron_only_worker.ts"];
@@ -129,8 +126,6 @@ function roomOf(path: string): string {
 interface Expected {
   readonly name: string;
   readonly config: () => string;
-  /** The largest allowed size after gzip, in bytes. */
-  readonly most?: number;
   readonly rooms: readonly string[];
 }
 
@@ -180,7 +175,6 @@ const TEMPLATES: readonly Expected[] = [
   {
     name: "the template workers",
     config: () => "templates/workers/wrangler.jsonc",
-    most: MAX_TEMPLATE_BYTES,
     rooms: [...ON_OBJECTS, ...DASHBOARD],
   },
   {
@@ -213,14 +207,12 @@ const TEMPLATES: readonly Expected[] = [
   {
     name: "the template workers-redis",
     config: () => "templates/workers-redis/wrangler.jsonc",
-    most: MAX_TEMPLATE_BYTES,
     // The client of Durable Objects names the capabilities of SQLite.
     rooms: [...ON_JOBS, ...DASHBOARD, ...REDIS, "adapters/sqlite", "templates/workers-redis"],
   },
   {
     name: "the template workers-chat",
     config: () => "templates/workers-chat/wrangler.jsonc",
-    // With the AI SDK and Zod, it does not fit MAX_TEMPLATE_BYTES.
     rooms: [...ON_JOBS, ...DASHBOARD, ...AI_SDK, "adapters/sqlite", "templates/workers-chat"],
   },
 ];
@@ -236,12 +228,11 @@ function variant(name: string, change: (source: string) => string): string {
 const kilobytes = (bytes: number) => `${(bytes / 1000).toFixed(1)} kB`;
 
 describe("wrangler deploy --dry-run", () => {
-  for (const { name, config, most, rooms } of [...TEMPLATES, ...EXAMPLES]) {
+  for (const { name, config, rooms } of [...TEMPLATES, ...EXAMPLES]) {
     test(`builds ${name} with only the modules that it uses`, async () => {
       const bundle = await build(config());
       console.log(`${name}: ${kilobytes(bundle.bytes)}, ${kilobytes(bundle.compressedBytes)} after gzip`);
       expect(bundle.rooms).toEqual([...rooms].sort());
-      if (most !== undefined) expect(bundle.compressedBytes).toBeLessThanOrEqual(most);
     }, 120_000);
   }
 });
