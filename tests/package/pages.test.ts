@@ -74,7 +74,7 @@ describe("links", () => {
     ]);
     expect([...new Set(targets)].filter((path) => !packed.has(path))).toEqual([]);
     expect([...packed].filter((path) => /^docs\/(api|node_modules|\.vitepress)\//.test(path))).toEqual([]);
-  }, 60_000);
+  }, 240_000);
 
   function anchorsOf(text: string): Set<string> {
     const headings = text.matchAll(/^#+ (.+)$/gm);

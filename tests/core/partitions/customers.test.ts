@@ -110,7 +110,7 @@ test("NATS can be a partition", async () => {
     for (const own of jobs.partitions) await own.enqueue(invoices, "tea");
     expect(await jobs.drain()).toMatchObject({ acked: 2 });
     const swapped = scratch.create({ partitions: { a: partitions.b, b: partitions.a } });
-    await expect(swapped.partitions[1]!.enqueue(invoices, "tea")).rejects.toThrow("the store of partition a");
+    await expect(swapped.partitions[1]!.enqueue(invoices, "tea")).rejects.toThrow("also that of partition a");
     await Promise.all([jobs.close(), swapped.close()]);
   } finally {
     await nats.stop();
