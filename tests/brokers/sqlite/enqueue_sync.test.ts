@@ -148,7 +148,9 @@ test("an enqueue that fails leaves the rest of the transaction as it was", () =>
     expect(() => enqueueSync(db, numbers, wrong)).toThrow(InvalidBodyError);
     expect(() => enqueueSync(db, slow, 1)).toThrow("its schema is asynchronous");
     expect(() => enqueueSync(db, queue("large"), "x".repeat(17_000_000))).toThrow(TooLargeError);
-    expect(() => enqueueSync(db, numbers, { n: 1 }, { delayMS: 5 } as EnqueueOptions)).toThrow("delayMs");
+    expect(() => enqueueSync(db, numbers, { n: 1 }, { delayMS: 5 } as EnqueueOptions)).toThrow(
+      'Did you mean "delay"',
+    );
     enqueueSync(db, numbers, { n: 2 });
   })();
   expect(db.query("SELECT body FROM eddy_jobs").values().flat()).toEqual(['{"n":1}', '{"n":2}']);

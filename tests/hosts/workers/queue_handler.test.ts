@@ -301,7 +301,7 @@ describe("a queue", () => {
     };
     for (const [option, value] of Object.entries(refusals)) {
       const { error } = await post("/enqueue?queue=notes", [{ body: "", [option]: value }]);
-      expect(String(error)).toContain(option);
+      expect(String(error)).toContain(option.replace("Ms", ""));
     }
   });
 });
