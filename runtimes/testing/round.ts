@@ -35,8 +35,6 @@ interface SeenAttempt {
   readonly name: string;
   /** True if no attempt would follow it. */
   readonly isLast: boolean;
-  /** True if even a stop would fail its step. */
-  readonly runsOnce: boolean;
   hasSucceeded: boolean;
 }
 
@@ -132,14 +130,11 @@ export class Round {
         const calls = (await this.jobs.find(queue, run.id))?.run?.calls;
         if (calls?.filter(({ kind }) => kind === "step")[index]?.state === "done")
           this.fault ??= `The finished step "${name}" runs again`;
-        const [isLast, runsOnce] = [attempt.attempt >= maxAttempts, options?.maxAttempts === 1];
-        return this.#attempt(job, { name, isLast, runsOnce }, () => work(attempt));
+        return this.#attempt(job, name, attempt.attempt >= maxAttempts, () => work(attempt));
       };
       const watchedUndo: typeof undo = (value, attempt) =>
-        this.#attempt(
-          job,
-          { name: `undo ${name}`, isLast: attempt.attempt >= steps.maxAttempts, runsOnce: false },
-          () => undo?.(value, attempt),
+        this.#attempt(job, `undo ${name}`, attempt.attempt >= steps.maxAttempts, () =>
+          undo?.(value, attempt),
         );
       const promise = run.step(
         name,
@@ -180,23 +175,21 @@ export class Round {
 
   async #attempt<T>(
     job: Job<unknown>,
-    attempt: Omit<SeenAttempt, "hasSucceeded">,
+    name: string,
+    isLast: boolean,
     work: () => T | PromiseLike<T>,
   ): Promise<T> {
     if (this.#crashed === job) throw await aborted(job.signal);
-    const seen = { ...attempt, hasSucceeded: false };
+    const seen = { name, isLast, hasSucceeded: false };
     const place = this.attempts.push(seen) - 1;
-    const interrupts = (when: Interruption["when"]): boolean =>
-      this.#interruption?.place === place &&
-      this.#interruption.when === when &&
-      ![...this.#running].some(({ runsOnce }) => runsOnce);
+    const when = this.#interruption?.place === place ? this.#interruption.when : undefined;
     this.#running.add(seen);
     try {
-      if (interrupts("before")) throw await this.#interrupt(job);
+      if (when === "before") throw await this.#interrupt(job);
       const working = work();
-      if (interrupts("during")) await Promise.allSettled([working, this.#interrupt(job)]);
+      if (when === "during") await Promise.allSettled([working, this.#interrupt(job)]);
       const value = await working;
-      if (interrupts("after")) await this.#interrupt(job);
+      if (when === "after") await this.#interrupt(job);
       seen.hasSucceeded = true;
       return value;
     } finally {

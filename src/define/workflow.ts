@@ -41,8 +41,6 @@ export interface StepSettings extends Pick<ResolvedOptions, "maxAttempts"> {
   readonly retryDelayMs: ResolvedOptions["retryDelayMs"] | undefined;
   readonly timeoutMs: number;
   readonly isHidden?: true | undefined;
-  /** True if the step's own `maxAttempts` is 1. An interruption then fails it, so that it never runs twice. */
-  readonly runsOnce?: boolean | undefined;
 }
 
 /** A workflow's function with its checked options. */
@@ -95,7 +93,7 @@ export function resolveWorkflow(
     throw invalid("timeoutMs", rest.timeoutMs, purpose, "use timeout for each step, or deadline for a run");
   const workflow = {
     fn: checked,
-    steps: { ...resolveStep({ maxAttempts, backoff, timeout }, DEFAULT_STEPS, purpose), runsOnce: false },
+    steps: resolveStep({ maxAttempts, backoff, timeout }, DEFAULT_STEPS, purpose),
     deadlineMs: deadline === undefined ? undefined : durationMs("deadline", deadline, purpose),
     allowsReads: validateValue("allowReads", flag, allowReads, purpose),
   };
@@ -116,6 +114,5 @@ export function resolveStep(given: unknown, defaults: StepSettings, purpose: str
     ...resolveStepOptions({ maxAttempts, backoff }, defaults, purpose),
     timeoutMs,
     isHidden: hidden || undefined,
-    runsOnce: maxAttempts === 1,
   };
 }

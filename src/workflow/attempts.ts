@@ -59,8 +59,6 @@ type End =
   | { readonly isInterrupted: true };
 
 const FAILED = "A step has failed, and does not run again";
-const CUT_OFF =
-  "The step was interrupted, perhaps after it had acted. With maxAttempts 1, it does not run again";
 const INTERRUPTED: End = { isInterrupted: true };
 
 class Attempt {
@@ -230,10 +228,7 @@ export class Attempts {
     if ("success" in end && this.#deps.hasRoomFor(end.success.value ?? ""))
       return { ...end.success, isHidden: attempt.settings.isHidden };
     if ("error" in end) return this.fail(call, attempt.settings, end.error, end.why);
-    if (attempt.hasBegun && !call.isClosed) {
-      if (attempt.settings.runsOnce) return this.fail(call, attempt.settings, new Error(CUT_OFF), "cut");
-      this.cutOff.push(call);
-    }
+    if (attempt.hasBegun && !call.isClosed) this.cutOff.push(call);
     this.#deps.journal.add({
       type: "stop",
       at: this.#now,
