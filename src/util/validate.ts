@@ -81,7 +81,9 @@ export function asGiven(options: unknown, field: string): GivenOption {
   return GIVEN_DURATIONS.get(options as object)?.[field] ?? [name, value];
 }
 
-/** The deprecated options and headers in milliseconds. Each has a duration of the same name, without its unit. */
+/**
+ * The deprecated options and headers in milliseconds. Each has a duration of the same name, without its unit.
+ */
 const IN_MILLISECONDS =
   /^(delay|maxDelay|expires|timeout|lease|grace|dedupeWindow|wait|maxWait|keep|for|per|base|max)Ms$|^(eddy-.+)-ms$/;
 

@@ -1,5 +1,6 @@
 /**
- * Runs whose function cannot go on: it does not fit the journal, has broken a rule, or has failed outside its steps.
+ * Runs whose function cannot go on: it does not fit the journal, has broken a rule, or has failed outside its
+ * steps.
  *
  * @module
  */

@@ -72,7 +72,9 @@ export function starterIn(journal: Journal, unread: readonly Signal[]): Signal |
   return unread.find((one) => !spent.includes(one[0]) && readMessage(one).next !== undefined);
 }
 
-/** Returns what the next journal under this id takes over. With `starter`, that is the journal of a next run. */
+/**
+ * Returns what the next journal under this id takes over. With `starter`, that is the journal of a next run.
+ */
 export function inheritanceOf(journal: Journal, unread: readonly Signal[], starter?: Signal): Inheritance {
   const some = <T>(items: T[]): T[] | undefined => (items.length > 0 ? items : undefined);
   const starters = new Set([...journal.starters, starter?.[0]]);
