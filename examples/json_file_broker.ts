@@ -1,5 +1,5 @@
 /**
- * A complete broker adapter: it keeps queues in a JSON file. `docs/write-an-adapter.md` explains it.
+ * A complete broker adapter: it keeps queues in a JSON file. `docs/contributing/write-an-adapter.md` explains it.
  *
  * The file is rewritten with each call, and only one process may use it. That is enough for small tools.
  */

@@ -2,7 +2,7 @@
  * The contract between Eddy and a queue engine.
  *
  * An adapter implements {@linkcode Broker}, a connection to an engine, and {@linkcode BrokerQueue}, one queue
- * of it. `docs/write-an-adapter.md` shows how. The cases in `conformance/` test that an adapter keeps this
+ * of it. `docs/contributing/write-an-adapter.md` shows how. The cases in `conformance/` test that an adapter keeps this
  * contract.
  *
  * Four rules hold for every method of a queue:

@@ -112,11 +112,11 @@ test("source files that are named exist", async () => {
   expect(missing).toEqual([]);
 });
 
-test("only docs/job-step.md has programs with job.step and its waits", () => {
+test("only docs/upgrading.md has programs with job.step and its waits", () => {
   const teaching = pages.filter(({ blocks }) =>
     blocks.some(
       ({ language, body }) => language === "ts" && /\bjob\.(step|sleep|waitFor|invoke)\b/.test(body),
     ),
   );
-  expect(teaching.map(({ path }) => path).filter((path) => path !== "docs/job-step.md")).toEqual([]);
+  expect(teaching.map(({ path }) => path).filter((path) => path !== "docs/upgrading.md")).toEqual([]);
 });

@@ -111,7 +111,7 @@ test("a file that cannot be read fails with a BrokerError", async () => {
 });
 
 test("the page about adapters shows the example as it is", async () => {
-  const page = await readFile(join(ROOT, "docs/write-an-adapter.md"), "utf8");
+  const page = await readFile(join(ROOT, "docs/contributing/write-an-adapter.md"), "utf8");
   const example = await readFile(join(ROOT, "examples/json_file_broker.ts"), "utf8");
   expect(page).toContain(example.replace('"../adapters/kit/mod.ts"', '"eddy/adapter-kit"'));
 });

@@ -1,5 +1,5 @@
 // needs: registry, history, release
-/** Runs each install command of docs/installing.md on a copy of the working tree, and uses the result. */
+/** Runs each install command of docs/getting-started.md on a copy of the working tree, and uses the result. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cp, symlink } from "node:fs/promises";
 import { $ } from "bun";
@@ -21,7 +21,7 @@ const env = cleanEnv({
   DO_NOT_TRACK: "1",
 });
 
-const page = await Bun.file(`${ROOT}/docs/installing.md`).text();
+const page = await Bun.file(`${ROOT}/docs/getting-started.md`).text();
 const commands = page.match(/(?<=\| `)\w+ (?:install|add) [^`]+/g) ?? [];
 const repository = await scratch();
 let gitUrl: string;
