@@ -1,10 +1,10 @@
 /**
- * `npm run features`: writes `docs/features.md` from the capabilities and methods of each adapter.
+ * `npm run features`: writes the last table of `docs/brokers.md` from the capabilities and methods of each adapter.
  *
  * @module
  */
 
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { MemoryBroker } from "../adapters/memory.ts";
 import { NatsBroker } from "../adapters/nats/mod.ts";
 import { PostgresBroker } from "../adapters/postgres/mod.ts";
@@ -18,19 +18,20 @@ import type { Broker, BrokerQueue, Capability } from "../src/broker.ts";
 import { defaultSettings } from "../src/define/queue.ts";
 import { supports } from "../src/port/capabilities.ts";
 
-export const FEATURES_PAGE = new URL("../docs/features.md", import.meta.url);
+export const FEATURES_PAGE = new URL("../docs/brokers.md", import.meta.url);
+const MARK = "<!-- `npm run features` generates the rest. -->";
 
 function unused(): never {
   throw new Error("A broker did I/O before its queue was opened");
 }
 
 /** No queue is opened, so none of these connects. */
-const STORES: Readonly<Record<string, Broker>> = {
+const BROKERS: Readonly<Record<string, Broker>> = {
+  Redis: new RedisBroker({ url: "https://unused.invalid", token: "unused" }),
+  NATS: new NatsBroker({ url: "wss://unused.invalid" }),
   SQLite: new SqliteBroker({ database: bunSqlite({ file: "unused.sqlite" }) }),
   "Durable Objects": new DurableObjectBroker({ namespace: { idFromName: unused, get: unused } }),
   Postgres: new PostgresBroker({ client: { query: unused } }),
-  Redis: new RedisBroker({ url: "https://unused.invalid", token: "unused" }),
-  NATS: new NatsBroker({ url: "wss://unused.invalid" }),
   RabbitMQ: new RabbitMqBroker({ url: "amqp://unused.invalid" }),
   "Cloudflare Queues": new CloudflareQueues({ jobs: { sendBatch: unused } }),
   Memory: new MemoryBroker({ now: () => 0 }),
@@ -56,8 +57,7 @@ const FEATURES: Readonly<Record<string, Supports>> = {
   "[Ids that last until the job ends](limits.md#ids)": can("lastingIds"),
   "[`unique`](limits.md#debouncing)": can("unique"),
   "[Schedules](schedules.md)": has("writeRecords"),
-  "Schedules that skip overlapping runs": (broker) =>
-    has("writeRecords")(broker) && !has("lacksJobIndex")(broker),
+  "Schedules that skip overlaps": (broker) => has("writeRecords")(broker) && !has("lacksJobIndex")(broker),
   "[A rate over all workers, timed pauses](limits.md)": can("rate"),
   "[A limit of running jobs over all workers](limits.md)": can("limits"),
   "[Keys, fair turns, strict order](limits.md#fair-turns)": can("keys"),
@@ -66,43 +66,40 @@ const FEATURES: Readonly<Record<string, Supports>> = {
   "[`onFailure`](jobs-and-handlers.md#dead-letters)": can("commit"),
   "[Progress, notes](single-jobs.md)": can("save"),
   "[Free retries](jobs-and-handlers.md#retries)": can("save"),
-  "[Follow-up jobs, groups](jobs-and-handlers.md#enqueue-the-next-job)": can("followUps", "save"),
-  "Follow-up jobs and groups across queues": can("otherQueues", "save"),
-  "[`job.step` and its waits](job-step.md)": can("save", "signals"),
+  "[Follow-up jobs, groups](jobs-and-handlers.md#enqueue-the-next-job)": can(
+    "followUps",
+    "otherQueues",
+    "save",
+  ),
   "[Results](single-jobs.md#keep-results)": can("keepDone"),
   "[Find, cancel or run one job](single-jobs.md)": has("find", "cancel", "runNow"),
   "Count jobs": can("sizes"),
   "[History of all workers](monitoring.md#history)": can("history"),
-  "List dead letters": has("peek"),
-  "Redrive dead letters": has("redrive"),
+  "List and redrive dead letters": has("peek", "redrive"),
   "Clear ready jobs and dead letters": has("clear"),
   "Pause and resume": has("pause", "resume"),
   "List queues": (broker) => broker.queues !== undefined,
-  "[Move jobs to another store](moving.md#from-one-broker-to-another)": has("moveOut", "moveIn"),
+  "[Move jobs to another broker](moving.md#from-one-broker-to-another)": has("moveOut", "moveIn"),
 };
 
-/** Returns the page as Markdown. */
+/** Returns the text that the page should have. */
 export function featuresPage(): string {
-  const head = ["feature", ...Object.keys(STORES)];
+  const [written, generated] = readFileSync(FEATURES_PAGE, "utf8").split(MARK);
+  if (generated === undefined) throw new Error(`docs/brokers.md lacks the line ${MARK}`);
+  return `${written}${MARK}\n\n${featureTable()}\n`;
+}
+
+function featureTable(): string {
+  const head = ["feature", ...Object.keys(BROKERS)];
   const rows = Object.entries(FEATURES).map(([feature, isIn]) => [
     feature,
-    ...Object.values(STORES).map((broker) => (isIn(broker) ? "yes" : "no")),
+    ...Object.values(BROKERS).map((broker) => (isIn(broker) ? "yes" : "no")),
   ]);
   const widths = head.map((title, at) => Math.max(title.length, ...rows.map((row) => row[at]!.length)));
   const table = [head, widths.map((width) => "-".repeat(width)), ...rows].map(
     (row) => `| ${row.map((cell, at) => cell.padEnd(widths[at]!)).join(" | ")} |`,
   );
-  return `# Features by store
-
-Every store has retries, dead letters and batch handlers. Eddy refuses a feature that a store lacks, with an
-error that names it.
-
-${table.join("\n")}
-
-[Choose a broker](brokers.md) has the limits of each store, and links to its page.
-
-<!-- Generated from the adapters by \`npm run features\`. -->
-`;
+  return table.join("\n");
 }
 
 if (import.meta.main) writeFileSync(FEATURES_PAGE, featuresPage());
