@@ -1,7 +1,7 @@
 /**
- * The contract between Eddy and a queue engine.
+ * The contract between Eddy and a queue broker.
  *
- * An adapter implements {@linkcode Broker}, a connection to an engine, and {@linkcode BrokerQueue}, one queue
+ * An adapter implements {@linkcode Broker}, which is one connection, and {@linkcode BrokerQueue}, one queue
  * of it. `docs/contributing/write-an-adapter.md` shows how. The cases in `conformance/` test that an adapter keeps this
  * contract.
  *
@@ -13,7 +13,7 @@
  *    because the worker does, with backoff and jitter.
  * 3. **Errors hold no secrets.** A failed call rejects with a `BrokerError`. Its message contains no job
  *    body, token or password.
- * 4. **The engine's clock decides** when leases, delays and dedupe windows end. Workers never send their
+ * 4. **The broker's clock decides** when leases, delays and dedupe windows end. Workers never send their
  *    time.
  *
  * @module
@@ -31,7 +31,7 @@ import type { Signal, SignalMethods, Wait } from "./port/signals.ts";
 import type { SurveyMethods } from "./port/survey.ts";
 
 /**
- * A job's body as the engine stores it. A string stands for its UTF-8 bytes. An adapter may return bytes for
+ * A job's body as the broker stores it. A string stands for its UTF-8 bytes. An adapter may return bytes for
  * an enqueued string, and a string for enqueued bytes, if the bytes are the same.
  */
 export type RawBody = string | Uint8Array;
@@ -44,7 +44,7 @@ export type RawBody = string | Uint8Array;
  */
 export type Priority = "high" | "normal" | "low";
 
-/** The limits of an engine. Eddy never asks for more. */
+/** The limits of a broker. Eddy never asks for more. */
 export interface BrokerLimits {
   /** The most deliveries that one claim may ask for. */
   readonly maxBatch: number;
@@ -56,13 +56,13 @@ export interface BrokerLimits {
   readonly maxBodyBytes: number;
   /**
    * The most bytes of a job's id, key, headers, body and saved text together. A handler that would save more
-   * gets a `TooLargeError`. Leave it out if the engine has no such limit.
+   * gets a `TooLargeError`. Leave it out if the broker has no such limit.
    *
    * Workers do not count a verdict's result, error and waits. If those do not fit, only that job may suffer.
    */
   readonly maxJobBytes?: number | undefined;
   /**
-   * The length of a lease in milliseconds. It differs from `settings.leaseMs` only if the engine fixes it.
+   * The length of a lease in milliseconds. It differs from `settings.leaseMs` only if the broker fixes it.
    */
   readonly leaseMs: number;
   /** @deprecated Implement `renew`. If this is false, handlers need the option `renew: false`. */
@@ -84,12 +84,12 @@ export interface QueueSettings {
   readonly dedupeWindowMs: number;
   /**
    * Whether {@linkcode BrokerQueue.open} creates a missing queue. Default true. Tools that only read use
-   * false, so that a misspelt name is noticed and leaves no empty queue behind. Engines whose queues need no
+   * false, so that a misspelt name is noticed and leaves no empty queue behind. Brokers whose queues need no
    * creation may ignore it.
    */
   readonly create?: boolean;
   /**
-   * The rules that the queue gets when it is opened. The engine keeps them for all connections, until a later
+   * The rules that the queue gets when it is opened. The broker keeps them for all connections, until a later
    * `open` brings others. Workers always have rules, even if they are empty. Producers and tools leave them
    * out, which changes nothing.
    *
@@ -100,23 +100,23 @@ export interface QueueSettings {
   readonly rules?: QueueRules | undefined;
 }
 
-/** A connection to an engine. The constructor does no I/O. */
+/** A connection to a broker. The constructor does no I/O. */
 export interface Broker extends SurveyMethods {
   /** The adapter's name, such as `"redis"`. */
   readonly name: string;
   readonly capabilities: ReadonlySet<Capability>;
-  /** The number of HTTP requests so far. A drain's budget counts them. Always 0 if the engine needs none. */
+  /** The number of HTTP requests so far. A drain's budget counts them. Always 0 if the broker needs none. */
   readonly requests: number;
   /** True after `close`. A wait for a result then gives up. */
   readonly isClosed?: boolean;
   /**
-   * Returns a queue of this engine. Does no I/O.
+   * Returns a queue of this broker. Does no I/O.
    *
    * @throws {RangeError} if the name or a setting cannot be used.
    */
   queue(name: string, settings: QueueSettings): BrokerQueue;
   /**
-   * Returns the names of all queues that exist in the engine, in alphabetical order. Left out if the engine
+   * Returns the names of all queues that exist in the broker, in alphabetical order. Left out if the broker
    * cannot list them.
    *
    * @param requestTimeoutMs the longest time that one request may take, in milliseconds.
@@ -124,7 +124,7 @@ export interface Broker extends SurveyMethods {
   queues?(requestTimeoutMs: number): Promise<readonly string[]>;
   /**
    * Returns a broker that sends everything within a transaction that the caller has begun, and will commit or
-   * roll back. Left out if the engine has no such transactions.
+   * roll back. Left out if the broker has no such transactions.
    */
   within?(transaction: object): Broker;
   /**
@@ -149,7 +149,7 @@ export interface NewJob {
   /** Lower-case names with printable values. */
   readonly headers: Readonly<Record<string, string>>;
   readonly priority: Priority;
-  /** Milliseconds until the job may be claimed, from its arrival at the engine. 0 for at once. */
+  /** Milliseconds until the job may be claimed, from its arrival at the broker. 0 for at once. */
   readonly delayMs: number;
   /**
    * True if the caller chose the id. The id then keeps out other such jobs while this one waits, is delayed
@@ -164,12 +164,12 @@ export interface NewJob {
    *   to the queue takes it again. There is no window.
    * - `"latest"`: the same, and the job replaces such jobs with this id that wait or are delayed.
    *
-   * If an id is used both with and without `unique`, engines may differ in which jobs are duplicates.
+   * If an id is used both with and without `unique`, brokers may differ in which jobs are duplicates.
    */
   readonly unique?: "untilStarted" | "latest" | undefined;
   /**
    * Takes the id from a job that is done, whatever its window or `keepIdMs`. The new job is a duplicate only
-   * if one with its id is ready, delayed, held, a dead letter, or kept with a later `doneAt`. An engine may
+   * if one with its id is ready, delayed, held, a dead letter, or kept with a later `doneAt`. A broker may
    * overlook an unfinished job without `dedupe`. Only for `enqueue`, with `dedupe` and without `unique`.
    * Needs `replacesDone`.
    */
@@ -179,8 +179,8 @@ export interface NewJob {
    * claimed, the next one joins the end of the ready jobs. The others count as ready in `sizes`, `peek`,
    * `clear` and the like. An id (see {@linkcode isJobId}).
    *
-   * When a call gives a key its turn, the engine chooses that job's place among the others that the same call
-   * makes ready. The order within a key is the same on every engine.
+   * When a call gives a key its turn, the broker chooses that job's place among the others that the same call
+   * makes ready. The order within a key is the same on every broker.
    */
   readonly key?: string | undefined;
   /** The first {@linkcode Delivery.saved}. Needs `save`. */
@@ -191,7 +191,7 @@ export interface NewJob {
    * New records of the job's queue, without a due time. They are stored in the same step, if and only if the
    * job is added. `find` then finds the job. Needs `commit`.
    *
-   * An engine without `atomic` writes them first, and deletes those of a duplicate. A crash may leave some
+   * A broker without `atomic` writes them first, and deletes those of a duplicate. A crash may leave some
    * behind, but none without the first one.
    */
   readonly records?: readonly QueueRecord[] | undefined;
@@ -216,7 +216,7 @@ export interface Delivery {
   readonly attempt: number;
   /** True if an earlier lease of this job expired. A release keeps it, a retry clears it. */
   readonly suspect: boolean;
-  /** When the engine stored the job, in Unix milliseconds of its clock. */
+  /** When the broker stored the job, in Unix milliseconds of its clock. */
   readonly enqueuedAt: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: RawBody;
@@ -246,11 +246,11 @@ export interface ClaimRequest {
   readonly max: number;
   /**
    * The most bytes of bodies to return, at least 1. The first job always comes, however large it is. An
-   * adapter may count bodies as its engine stores them, for example encoded or with headers.
+   * adapter may count bodies as its broker stores them, for example encoded or with headers.
    */
   readonly maxBytes?: number | undefined;
   /**
-   * How long the engine may wait for the first delivery, in milliseconds. It never waits for a batch to fill.
+   * How long the broker may wait for the first delivery, in milliseconds. It never waits for a batch to fill.
    * Adapters without `waits` ignore it.
    */
   readonly waitMs: number;
@@ -263,13 +263,13 @@ export interface ClaimRequest {
 export interface ClaimReply {
   /**
    * High priority first, then oldest first. There may be fewer than `max` although more jobs are ready,
-   * because of `maxBytes` or a limit of the engine. Then `nextDueMs` is 0.
+   * because of `maxBytes` or a limit of the broker. Then `nextDueMs` is 0.
    */
   readonly deliveries: readonly Delivery[];
   /**
    * Milliseconds until a claim can find one of the present jobs: 0 if one is ready, else until a delayed job
    * is due, a lease ends, or the queue's rules allow the next job. `undefined` if there is no such job, the
-   * queue is paused with no end, or the engine cannot tell.
+   * queue is paused with no end, or the broker cannot tell.
    *
    * Set it if fewer than `max` deliveries came, also for a repeated claim.
    */
@@ -288,7 +288,7 @@ export interface ClaimReply {
  */
 export type Verdict = Ack | Retry | Dead | Release;
 
-/** The job is finished. The engine deletes it. */
+/** The job is finished. The broker deletes it. */
 interface Ack extends Ending {
   readonly kind: "ack";
   /** Keeps the finished job. Needs `keepDone`. */
@@ -302,7 +302,7 @@ interface Retry extends Changes {
   readonly kind: "retry";
   readonly delayMs: number;
   readonly error?: string;
-  /** True if the delivery does not count as an attempt. An engine without `save` may ignore it. */
+  /** True if the delivery does not count as an attempt. A broker without `save` may ignore it. */
   readonly isFree?: boolean | undefined;
   /**
    * True if the job keeps its key's turn, as under the rule `ordered`. No further job of the key becomes
@@ -342,11 +342,11 @@ interface Ending extends Changes {
 }
 
 /**
- * The job goes on under its lease, and the engine saves a text with it. Later deliveries and lookups return
+ * The job goes on under its lease, and the broker saves a text with it. Later deliveries and lookups return
  * the text. It needs `save`, and is lost with the lease like a verdict.
  *
  * Each text of a job sorts after the older ones. A late copy of an older save must not replace a newer text,
- * so the engine keeps the greater one. Comparing bytes is enough.
+ * so the broker keeps the greater one. Comparing bytes is enough.
  */
 export interface Save extends Commit<FollowUp> {
   readonly kind: "save";
@@ -356,7 +356,7 @@ export interface Save extends Commit<FollowUp> {
    * A repeated call may add it again, because the reader skips repeats. Needs `append`.
    *
    * Lookups and later deliveries return the whole text, however the lease ends. A verdict's plain `saved`
-   * replaces all of it. So does a greater plain save, which the engine may compare with the text before the
+   * replaces all of it. So does a greater plain save, which the broker may compare with the text before the
    * appends.
    */
   readonly isAppended?: boolean | undefined;
@@ -365,7 +365,7 @@ export interface Save extends Commit<FollowUp> {
 /**
  * How to keep a finished job.
  *
- * A job that is done is never shown in place of a newer one with its id. So an engine forgets it, also for
+ * A job that is done is never shown in place of a newer one with its id. So a broker forgets it, also for
  * `peek` and `signal`, when it adds a job with `dedupe` and that id, or cancels a group with such a pending
  * job. For the same reason, it forgets a job with `unique` at its ack if the next one waits already.
  */
@@ -432,7 +432,7 @@ export interface ExchangeReply extends HistoryReply {
    * not read it. May be left out, and must be if such a job was cancelled or settled before.
    */
   readonly hasKept?: boolean | undefined;
-  /** Messages about data that the engine could not keep, such as a job's result. The worker logs them. */
+  /** Messages about data that the broker could not keep, such as a job's result. The worker logs them. */
   readonly warnings?: readonly { readonly jobId: string; readonly message: string }[] | undefined;
 }
 
@@ -482,7 +482,7 @@ export type JobState = "ready" | "delayed" | "held" | "dead" | "done";
 /** The states whose jobs can be deleted together. */
 export type ClearedState = Exclude<JobState, "held">;
 
-/** A job as `peek` and `find` show it. Times are Unix milliseconds of the engine's clock. */
+/** A job as `peek` and `find` show it. Times are Unix milliseconds of the broker's clock. */
 export interface PeekedJob {
   readonly id: string;
   readonly state: JobState;
@@ -510,7 +510,7 @@ export interface PeekedJob {
 }
 
 /**
- * A job on its way to another queue. Times are Unix milliseconds of the first engine's clock. One with
+ * A job on its way to another queue. Times are Unix milliseconds of the first broker's clock. One with
  * `diedAt` is a dead letter.
  */
 export interface MovedJob
@@ -522,7 +522,7 @@ export interface MovedJob
 
 /** Jobs that travel together. */
 export interface MovedBatch {
-  /** Chosen by the engine, and never used again. */
+  /** Chosen by the broker, and never used again. */
   readonly id: string;
   readonly jobs: readonly MovedJob[];
 }
@@ -533,11 +533,11 @@ export interface PeekOptions {
   readonly withBodies?: boolean | undefined;
   /** Returns only jobs whose id, key or error contains this text. ASCII letters match in either case. */
   readonly search?: string | undefined;
-  /** True if the caller wants only jobs whose whole key is `search`. The engine may leave out the others. */
+  /** True if the caller wants only jobs whose whole key is `search`. The broker may leave out the others. */
   readonly isKey?: boolean | undefined;
   /** True to return the newest dead letters first. Other states ignore it. */
   readonly newestFirst?: boolean | undefined;
-  /** True if a search should take few requests, even though each then blocks the engine for longer. */
+  /** True if a search should take few requests, even though each then blocks the broker for longer. */
   readonly inFewRequests?: boolean | undefined;
 }
 
@@ -553,9 +553,9 @@ export interface RequiredMethods {
   readonly limits: BrokerLimits;
 
   /**
-   * Connects, creates a missing queue, and checks that the engine cannot lose jobs. May be called again.
+   * Connects, creates a missing queue, and checks that the broker cannot lose jobs. May be called again.
    *
-   * @throws {BrokerRefusedError} if the engine could lose jobs. The message names the setting to change.
+   * @throws {BrokerRefusedError} if the broker could lose jobs. The message names the setting to change.
    * @throws {QueueAbsentError} if the queue does not exist and the setting `create` is false.
    */
   open(): Promise<void>;
@@ -602,7 +602,7 @@ export interface OptionalMethods
 /** Optional members that save workers and producers requests or time. */
 interface ConsumingMethods extends JobWatchMethods {
   /**
-   * True if `enqueue` works before `open`: it creates a missing queue and refuses an unsafe engine. That
+   * True if `enqueue` works before `open`: it creates a missing queue and refuses an unsafe broker. That
    * saves a producer one request.
    */
   readonly opensOnEnqueue?: boolean;
@@ -641,7 +641,7 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
 
   /**
    * Returns the sizes and the history, in one request. Dashboards poll it from short invocations, so it also
-   * works before `open`. A queue that does not exist is empty, and the engine may create it. Without the
+   * works before `open`. A queue that does not exist is empty, and the broker may create it. Without the
    * capability `history`, a queue may offer it for its due times, and it is then only called after `open`.
    */
   overview?(): Promise<QueueOverview>;
@@ -650,7 +650,7 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
    * Returns up to `limit` jobs of a state, in the order in which they would run. Dead letters come oldest
    * first, and jobs that are done newest first. A search may return jobs that just came due, or that wait for
    * their key, after all other ready jobs. Jobs that wait for their key may be listed in any order. If more
-   * than `limit` jobs are held, the engine chooses which ones to return.
+   * than `limit` jobs are held, the broker chooses which ones to return.
    *
    * @param options a boolean is the deprecated form of `{ withBodies }`.
    */
@@ -718,7 +718,7 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
 interface MovingMethods {
   /**
    * Takes jobs out of the queue, to move them to another one: ready ones first, then delayed ones, then dead
-   * letters. The engine keeps them as a batch. No claim finds them, and `sizes` counts them as held.
+   * letters. The broker keeps them as a batch. No claim finds them, and `sizes` counts them as held.
    *
    * Returns the same batch until a call says that it has arrived, which deletes it. Returns undefined if
    * there is no job to move.
@@ -738,7 +738,7 @@ interface MovingMethods {
   moveIn?(batch: MovedBatch): Promise<number>;
 }
 
-/** One queue of an engine. */
+/** One queue of a broker. */
 export interface BrokerQueue extends RequiredMethods, OptionalMethods {}
 export type RecordQueue = WithRecords<BrokerQueue>;
 

@@ -1,5 +1,5 @@
 /**
- * The rules of groups (`src/port/groups.ts`), for engines that run JavaScript.
+ * The rules of groups (`src/port/groups.ts`), for brokers that run JavaScript.
  *
  * Each change is a message to a queue. Queues may be in different databases, as in Durable Objects. The
  * pending job's queue then has a copy of the group, which alone decides whether the job is added or dropped.
@@ -49,7 +49,7 @@ export interface GroupStorage {
   get(queue: string, id: string): GroupRecord | undefined;
   set(group: GroupRecord): void;
   delete(group: GroupRecord): void;
-  /** Adds a job. The engine also applies {@linkcode messagesOfNew}, as for any other job. */
+  /** Adds a job. The broker also applies {@linkcode messagesOfNew}, as for any other job. */
   add(followUp: FollowUp): void;
   /** Forgets the job that is done and has this id. Called when a newer, pending one is cancelled. */
   forgetDone(queue: string, id: string): void;

@@ -1,5 +1,5 @@
 /**
- * Keeps a queue's history, for engines that run JavaScript.
+ * Keeps a queue's history, for brokers that run JavaScript.
  *
  * @module
  */

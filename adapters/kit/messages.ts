@@ -1,5 +1,5 @@
 /**
- * Signals and messages between jobs, for engines that are written in TypeScript. See `port/signals.ts`.
+ * Signals and messages between jobs, for brokers that are written in TypeScript. See `port/signals.ts`.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import {
 
 export type SentMessage = JobMessage & { readonly sender: JobRef };
 
-/** The access to an engine's jobs that messages need. */
+/** The access to a broker's jobs that messages need. */
 export interface MessageTarget {
   stateOf(job: JobRef): JobState | undefined;
   /** Adds the signal, unless the job is absent or done. See {@linkcode fittedAnswer}. */

@@ -1,5 +1,5 @@
 /**
- * Capabilities and limits of engines that can do nearly everything.
+ * Capabilities and limits of brokers that can do nearly everything.
  *
  * @module
  */
@@ -33,7 +33,7 @@ export const ALL_BUT_WAITS: ReadonlySet<Capability> = new Set<Capability>([
 ]);
 
 /**
- * Returns the limits of an engine that only limits the size of a body: 1,000 jobs per request, and any number
+ * Returns the limits of a broker that only limits the size of a body: 1,000 jobs per request, and any number
  * of held jobs.
  */
 export function looseLimits(leaseMs: number, maxBodyBytes: number): BrokerLimits {

@@ -86,7 +86,7 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
   /** Receives the events of every worker and drain of these jobs, also in a Durable Object. */
   readonly on?: EventListener | undefined;
   /**
-   * Gets each error of a job, a step, an undo, a blocked run, a schedule or the store, when it happens. A
+   * Gets each error of a job, a step, an undo, a blocked run, a schedule or the broker, when it happens. A
    * drain waits up to two seconds for its promise. If it fails, that is only logged.
    */
   readonly onError?: OnError | undefined;

@@ -36,7 +36,7 @@ const WAIT_MS = 4_000;
 /** The requests that a drain leaves for `wake`, if the platform limits them. */
 const WAKE_REQUESTS = 2;
 
-/** The store of a partition. Undefined in an app without partitions. */
+/** The broker of a partition. Undefined in an app without partitions. */
 type Store = string | undefined;
 
 interface Note {
@@ -59,7 +59,7 @@ export class Waker {
   #reportedAt = -Infinity;
   /** The times that the host was asked for. All times here are Unix milliseconds. */
   readonly #asked = new Set<number>();
-  /** The earliest work in each store that no drain has seen, and that the host was not asked for. */
+  /** The earliest work in each broker that no drain has seen, and that the host was not asked for. */
   readonly #notes = new Map<Store, Note>();
   readonly #drains = new Set<RunningDrain>();
 
@@ -100,7 +100,7 @@ export class Waker {
     await this.#ask(platform, now + Math.max(inMs, COMMIT_MS), now + COMMIT_MS);
   }
 
-  /** Returns a drain that takes over the notes of its store, and leaves one for the work after its end. */
+  /** Returns a drain that takes over the notes of its broker, and leaves one for the work after its end. */
   watching(drain: DrainFunction, store: Store): DrainFunction {
     return async (definition, deps, host) => {
       const { broker, platform, queues, budget } = deps;
@@ -203,7 +203,7 @@ export class Waker {
     return [...this.#drains].filter(({ seenAt }) => now - seenAt < 2 * SECOND_MS);
   }
 
-  /** Returns true if the store had no note. */
+  /** Returns true if the broker had no note. */
   #note(store: Store, at: number, notBefore = 0): boolean {
     const earlier = this.#notes.get(store);
     this.#notes.set(store, {

@@ -18,7 +18,7 @@ export type ErrorSite = {
    * - `wake`: the option `wake` has thrown, or taken too long.
    */
   readonly kind: "job" | RunErrorKind | "unread" | "dropped" | "schedule" | "store" | "wake";
-  /** Unset if the store has failed for all queues. */
+  /** Unset if the broker has failed for all queues. */
   readonly queue?: string | undefined;
   readonly id?: string | undefined;
   readonly step?: string | undefined;

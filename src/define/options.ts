@@ -147,8 +147,8 @@ export interface WorkerOptions {
    */
   readonly maxHeldBytes?: number;
   /**
-   * Whether workers and drains write their counts per minute to the store, for the dashboard, `top` and the
-   * metrics. Default true, where the store keeps a history.
+   * Whether workers and drains write their counts per minute to the broker, for the dashboard, `top` and the
+   * metrics. Default true, where the broker keeps a history.
    */
   readonly history?: boolean;
   /**

@@ -1,5 +1,5 @@
 /**
- * The abilities of a store. Adapters state them by capabilities, by optional methods and by two `lacks`
+ * The abilities of a broker. Adapters state them by capabilities, by optional methods and by two `lacks`
  * fields. The core asks only here. Answers are not kept, because a later request may find an old schema or
  * missing rights.
  *
@@ -13,9 +13,9 @@ import type { RecordMethods } from "./records.ts";
  * adapter has the method or it does not.
  *
  * - `exchange`: settles, renews and claims in one request.
- * - `waits`: a claim on an empty queue waits in the engine, for up to `waitMs`.
+ * - `waits`: a claim on an empty queue waits in the broker, for up to `waitMs`.
  * - `abandon`: releases the jobs of a lease that is known only by its id.
- * - `fenced`: the engine stores the leases. Every connection can use a lease by its id. An expired lease
+ * - `fenced`: the broker stores the leases. Every connection can use a lease by its id. An expired lease
  *   stays valid until a new claim ends it. All of its jobs are then ready again, also those that this claim
  *   does not take. Claims report when the next lease ends. Without `fenced`, only the connection that claimed
  *   knows the lease, and the lease ends at its deadline.

@@ -16,7 +16,7 @@ export const MAX_RECORD_LENGTH = 200_000;
  *
  * A verdict commits once. A repeated save may commit again, so its jobs need `dedupe`.
  *
- * An engine without `atomic` writes the records first. A commit that is lost may then leave new records
+ * A broker without `atomic` writes the records first. A commit that is lost may then leave new records
  * behind, but it never replaces or deletes one.
  */
 export interface Commit<FollowUp> {
@@ -27,7 +27,7 @@ export interface Commit<FollowUp> {
    */
   readonly writes?: readonly Omit<RecordWrite, "ifVersion">[] | undefined;
   /**
-   * Jobs to add. An engine may add them after the other verdicts of the request. An ack needs only `followUps`
+   * Jobs to add. A broker may add them after the other verdicts of the request. An ack needs only `followUps`
    * for them, and a retry with `wait` only `signals`.
    */
   readonly enqueue?: readonly FollowUp[] | undefined;
@@ -44,9 +44,9 @@ export interface Commit<FollowUp> {
   /**
    * The beginning of the last line that was saved under this lease, or "" before the first. If no line of the
    * held job's text sorts at or after it, a failover has lost that save. The result is then `lost`, and the
-   * engine ends the lease as `abandon` does, or lets it expire.
+   * broker ends the lease as `abandon` does, or lets it expire.
    *
-   * An engine that cannot lose a save while it keeps the lease may ignore this field.
+   * A broker that cannot lose a save while it keeps the lease may ignore this field.
    */
   readonly continues?: string | undefined;
 }

@@ -1,13 +1,13 @@
 /**
  * Groups: jobs that are followed by one more when all of them have ended. Needs the capability `groups`.
  *
- * The queue of the members stores the group, which holds the pending job. The engine counts each
+ * The queue of the members stores the group, which holds the pending job. The broker counts each
  * {@linkcode MemberEvent} in the step that causes it, and ignores events of groups that do not exist.
  * A group never expires. It ends in one of two ways, and is deleted then:
  *
  * - It **completes** when each member is done, expired or cancelled, or dead with `onDead: "continue"`. The
- *   engine adds the pending job.
- * - It is **cancelled** on request or by its policy. The engine drops the pending job. The members go on.
+ *   broker adds the pending job.
+ * - It is **cancelled** on request or by its policy. The broker drops the pending job. The members go on.
  *
  * In the pending job's queue, `find` shows it as delayed, without `dueAt`. `cancel` cancels its group, and
  * `runNow` completes it. A job with the same id comes first, unless it is dead or done. No other method sees
@@ -20,7 +20,7 @@
 export const MEMBER_HEADER = "eddy-group";
 
 /**
- * The header of the job that follows a group: `|QUEUE|ID`. When the engine adds the job, it puts the counts
+ * The header of the job that follows a group: `|QUEUE|ID`. When the broker adds the job, it puts the counts
  * in front, with commas between them and in the order of {@linkcode GROUP_COUNTS}.
  */
 export const AFTER_HEADER = "eddy-after";

@@ -1,9 +1,9 @@
 /**
  * The part of the contract that keeps a queue's history. It needs the capabilities `history` and `exchange`.
  *
- * To the engine, a history is a list of texts, which it never parses. Workers add entries of about 100 bytes
+ * To the broker, a history is a list of texts, which it never parses. Workers add entries of about 100 bytes
  * with their exchanges. Now and then one of them replaces the entries by a summary, usually of up to 24 kB.
- * Entries are printable ASCII and not empty. An engine that runs JavaScript can use `writeHistory` from the
+ * Entries are printable ASCII and not empty. A broker that runs JavaScript can use `writeHistory` from the
  * adapter kit.
  *
  * @module
@@ -16,7 +16,7 @@ export const SUMMARIZE_EVERY = 32;
 export const MAX_HISTORY_ENTRIES = 512;
 
 /**
- * Changes a history: first `replace`, then `add`. If the engine has no room for it, the rest of the exchange
+ * Changes a history: first `replace`, then `add`. If the broker has no room for it, the rest of the exchange
  * should go on.
  */
 export interface HistoryWrite {

@@ -10,7 +10,7 @@ export const MAX_PUBLISHED_LENGTH = 64_000;
 export interface JobListener {
   /** True if only an ack, a dead letter and a cancel matter. Otherwise every verdict and save does too. */
   readonly endsOnly: boolean;
-  /** How long the caller needs the watch at most, in whole milliseconds. The engine may forget it then. */
+  /** How long the caller needs the watch at most, in whole milliseconds. The broker may forget it then. */
   readonly forMs: number;
   /** Never throws. */
   readonly onChange: () => void;

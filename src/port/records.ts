@@ -53,9 +53,9 @@ export interface RecordWrite {
   readonly version: string;
   /** Undefined deletes the record. */
   readonly value: string | undefined;
-  /** Whole milliseconds until the record is due, from its arrival at the engine. Default never. */
+  /** Whole milliseconds until the record is due, from its arrival at the broker. Default never. */
   readonly dueInMs?: number | undefined;
-  /** True for one of many records that nobody else writes. An engine may skip the check of its version. */
+  /** True for one of many records that nobody else writes. A broker may skip the check of its version. */
   readonly isBulk?: boolean | undefined;
 }
 
@@ -72,10 +72,10 @@ export interface RecordSummary {
 
 /** Optional methods for records. A queue has both or neither. With them, it sets `ClaimReply.records`. */
 export interface RecordMethods<NewJob> {
-  /** True if `open` found that this engine cannot store records, for example because its schema is old. */
+  /** True if `open` found that this broker cannot store records, for example because its schema is old. */
   readonly lacksRecords?: boolean | undefined;
   /**
-   * True if the engine has to read the whole queue to find a job. Eddy then refuses `overlap: "skip"`, never
+   * True if the broker has to read the whole queue to find a job. Eddy then refuses `overlap: "skip"`, never
    * searches for schedules that were stored as jobs, and writes no record before the first schedule.
    */
   readonly lacksJobIndex?: boolean | undefined;

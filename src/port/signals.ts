@@ -5,7 +5,7 @@
  * letter, and is deleted when the job is acked or deleted. A later job with the same id starts with none.
  * A waiting job is a delayed job that some signals make ready early.
  *
- * When `cancel`, `clear` or a message deletes a job that is not done, the engine sends messages in the same
+ * When `cancel`, `clear` or a message deletes a job that is not done, the broker sends messages in the same
  * step: `cancel` to each of its {@linkcode Wait.children}, and the answer {@linkcode GONE} to its parent.
  *
  * @module
@@ -22,7 +22,7 @@ export const ANY_SIGNAL = "~any~";
  * `rate` and `perKey.rate` allow, and need not count for them. Its own delays, pauses, both `running` rules and
  * `ordered` still hold. Without `ordered`, it may change the order of its key's jobs. Needs `urgentSignals`.
  *
- * An engine may ignore a signal that came before the queue had a rate, or before the job died or was moved.
+ * A broker may ignore a signal that came before the queue had a rate, or before the job died or was moved.
  */
 export const URGENT = "! ";
 
@@ -31,9 +31,9 @@ export const GONE = "gone";
 /** Replaces an answer that would bring a job's signals above twice {@linkcode MOST_SIGNALS_LENGTH}. */
 export const TOO_LARGE = "too-large";
 
-/** `signal` keeps a job's names and values below this many characters. An engine may count bytes. */
+/** `signal` keeps a job's names and values below this many characters. A broker may count bytes. */
 export const MOST_SIGNALS_LENGTH = 250_000;
-/** For how long an engine knows that a job with signals was acked, in milliseconds. */
+/** For how long a broker knows that a job with signals was acked, in milliseconds. */
 export const ENDED_KNOWN_MS = 86_400_000;
 
 /** The name has the form of a job's id. The value is well-formed text without control characters. */

@@ -1,6 +1,6 @@
 /**
  * The part of the port that tells which of many queues have work, in one request. A drain opens only those.
- * It is worth implementing if the engine bills each command or statement.
+ * It is worth implementing if the broker bills each command or statement.
  *
  * @module
  */
@@ -15,7 +15,7 @@ export interface SurveyedQueue {
    * stored, the version of the queue's main record begins with it.
    */
   readonly digest: string;
-  /** True if the caller has just stored these rules and schedules. The engine may remember that. */
+  /** True if the caller has just stored these rules and schedules. The broker may remember that. */
   readonly isSetUp: boolean;
   /** True if the queue is only set up once it has a record with a due time. */
   readonly needsDueRecord?: boolean | undefined;
@@ -27,7 +27,7 @@ export type QueueOutlook =
   /** The queue is set up. It may have ready or held jobs, or due records. */
   | { readonly kind: "busy" }
   /**
-   * The queue has none of these. The engine's clock decides that, while `nextDueMs` may be an estimate. It
+   * The queue has none of these. The broker's clock decides that, while `nextDueMs` may be an estimate. It
    * covers records only with a `digest`, because without schedules they can wait for the next drain.
    */
   | { readonly kind: "idle"; readonly delayed: number; readonly nextDueMs: number | undefined };
