@@ -11,7 +11,7 @@ const DIGESTS: Readonly<Record<number, string>> = {
   5: "0eb756cd157cceb32caaf92cdd0fd4e40a03549688265e3d41eaa8c2198c9ad1",
   6: "a0ce0502cf72a0a32e9710a3603e5e30be64e3aafd7f23b4e47ff6f344d90252",
   7: "c4823998602991c112c9144abe1c2ed7214a61f763e6cffc15bd9d46855aa915",
-  8: "5d2fd05ac936dba527171b74ef839d2e57ea4be549f35564365c5566c33b7991",
+  8: "673939a338e4feb41016b32a26a0bc41848a2e397f887c5edbf72c3b0f0fad96",
 };
 
 test("the SQL does not change without a new version", () => {

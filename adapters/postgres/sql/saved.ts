@@ -7,6 +7,18 @@ export const SAVED_TEXT =
   "case when j.state = 'held' then eddy.saved_text(j.place, j.saved) else j.saved end";
 
 /**
+ * True if the job is held, and its text lacks the save that a verdict continues. The last append usually
+ * decides. As a function in the database, this would cost a run about a tenth more.
+ */
+export function lacksSave(place: string, lease: string, continues: string): string {
+  return `case when (select true from eddy.appends where place = ${place}
+        and substr(part, 2) collate "C" >= ${continues} order by n desc limit 1) is null
+      then (select lease = ${lease} and state = 'held' and not exists (
+        select from unnest(string_to_array(saved, chr(10))) line where line collate "C" >= ${continues})
+      from eddy.jobs where place = ${place}) end`;
+}
+
+/**
  * Texts that handlers save. Each append is a row of `appends`, because an update would write the whole text
  * again. Those rows exist only while the job is held.
  */
@@ -16,16 +28,6 @@ language plpgsql stable as $$
 begin
   return (select coalesce(coalesce(_start, '') || string_agg(part, '' order by n), _start)
     from eddy.appends where place = _place);
-end $$;
-
--- True if the job is held, and its text lacks the save that a verdict continues. The last append usually decides.
-create or replace function eddy.lacks_save(_place bigint, _lease bigint, _continues text) returns boolean
-language plpgsql stable as $$
-begin
-  return (select true from eddy.appends where place = _place and substr(part, 2) collate "C" >= _continues
-      order by n desc limit 1) is null
-    and exists (select from eddy.jobs where place = _place and lease = _lease and state = 'held' and not exists (
-      select from unnest(string_to_array(saved, chr(10))) line where line collate "C" >= _continues));
 end $$;
 
 -- Saves a text for each of these jobs. Those in _appended add it to their text.
@@ -70,7 +72,7 @@ begin
     and (select jsonb_array_length(signals::jsonb) from eddy.jobs where place = (p->>0)::bigint) > (p->>3)::int)
   then return; end if;
   if exists (select from jsonb_array_elements(_args->'parts') p where p->>4 is not null
-    and eddy.lacks_save((p->>0)::bigint, _leases[array_position(_ids, p->>2)], p->>4))
+    and ${lacksSave("(p->>0)::bigint", "_leases[array_position(_ids, p->>2)]", "(p->>4)")})
   then return; end if;
   ${COMMIT_DURABLY}
   insert into eddy.appends (place, n, part)

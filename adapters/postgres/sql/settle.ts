@@ -2,9 +2,13 @@ import { COMMIT_DURABLY, PLANS } from "./constants.ts";
 import { HAS_GROUP_EVENTS, IS_MEMBER } from "./groups.ts";
 import { expiredIn } from "./kept.ts";
 import { HAS_MESSAGES } from "./messages.ts";
+import { lacksSave } from "./saved.ts";
 import { endingLock } from "./signals.ts";
 import { SWEEP_MS } from "./tidy.ts";
 import { hasWatches } from "./watches.ts";
+
+const LEASE_OF_VERDICT = `(select n from eddy.leases
+        where queue = (select n from eddy.queues where name = _name) and id = v->>'lease')`;
 
 /** Verdicts, renewals, and the exchange that does everything in one request. */
 export const SETTLE = `
@@ -297,8 +301,7 @@ begin
   -- After a failover that has lost a save, all verdicts of its lease are lost.
   if _verdicts @? '$[*].continues' then
     perform eddy.abandon(_name, jsonb_build_array(v->'lease')) from jsonb_array_elements(_verdicts) v
-    where v ? 'continues' and eddy.lacks_save((v->>'place')::bigint, (select n from eddy.leases
-      where queue = (select n from eddy.queues where name = _name) and id = v->>'lease'), v->>'continues');
+    where v ? 'continues' and ${lacksSave("(v->>'place')::bigint", LEASE_OF_VERDICT, "(v->>'continues')")};
   end if;
   -- Saves do not hold the queue's lock while they wait for the disk.
   if _only_saves and _request - '{settle,leaseMs}'::text[] = '{}' and cardinality(_leases) = 1 then
