@@ -103,7 +103,7 @@ async function measure(context: Context, store: Store): Promise<void> {
 
 export const capacity: Bench = {
   name: "capacity",
-  title: "what one job costs its store, for planning partitions",
+  title: "what one job costs its broker, for planning partitions",
   async run(context) {
     for (const start of [redisStore, postgresStore]) {
       const store = await start();

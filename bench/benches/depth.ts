@@ -162,7 +162,7 @@ export const depth: Bench = {
       scratch.remove();
     }
     context.note(
-      `Each exchange acks ${BATCH} jobs and claims the next ${BATCH}. The figures are medians, and the queues run in turn. All queues of an engine share one server or file. sqlite uses synchronous=normal, so that no fsync hides the difference.`,
+      `Each exchange acks ${BATCH} jobs and claims the next ${BATCH}. The figures are medians, and the queues run in turn. All queues of a broker share one server or file. sqlite uses synchronous=normal, so that no fsync hides the difference.`,
     );
   },
 };

@@ -76,7 +76,7 @@ export const list: Bench = {
     const nats = stack.adopt(await startNats(), (one) => one.stop());
     await compare(context, "NATS", { kind: "nats", url: nats.url }, Math.min(many, 10_000));
     context.note(
-      `A page has ${RARE} runs. The figures are medians, and the two queues of a store run in turn.`,
+      `A page has ${RARE} runs. The figures are medians, and the two queues of a broker run in turn.`,
     );
   },
 };
