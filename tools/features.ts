@@ -1,5 +1,5 @@
 /**
- * `npm run features`: writes the last table of `docs/brokers.md` from the capabilities and methods of each adapter.
+ * `npm run features`: writes the last table of `docs/brokers.md` from what each adapter can do.
  *
  * @module
  */

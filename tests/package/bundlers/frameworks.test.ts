@@ -217,7 +217,7 @@ describe.each(Object.entries(FRAMEWORKS))(
 
     test("a reload in development replaces the worker", async () => {
       await project.write({ ".env": "EDDY_TOKEN=token\n" });
-      // The commands of SvelteKit and Nuxt load the file. In CI, Nuxt would end the old code without its hooks.
+      // The commands of SvelteKit and Nuxt load the file. In CI, Nuxt would skip its close hooks.
       await using app = await project.serve(`exec env -u CI ${dev}`, /watch/.test(dev) ? SECRETS : {});
       const isUp = () =>
         app.get(QUEUES, "token").then(

@@ -1,5 +1,5 @@
 // needs: registry, history, release
-/** Runs each install command of docs/getting-started.md on a copy of the working tree, and uses the result. */
+/** Runs each install command of the manual on a copy of the working tree, and uses the result. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cp, symlink } from "node:fs/promises";
 import { $ } from "bun";
