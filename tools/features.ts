@@ -63,7 +63,7 @@ const FEATURES: Readonly<Record<string, Supports>> = {
   "[Keys, fair turns, strict order](limits.md#fair-turns)": can("keys"),
   "[A limit for one key](limits.md#limit-one-key)": has("limitKey"),
   "[Workflows](workflows.md)": can("commit"),
-  "[`onFailure`](jobs-and-handlers.md#dead-letters)": can("commit"),
+  "[`onFailure`](jobs-and-handlers.md#alerts-for-failed-jobs)": can("commit"),
   "[Progress, notes](single-jobs.md)": can("save"),
   "[Free retries](jobs-and-handlers.md#retries)": can("save"),
   "[Follow-up jobs, groups](jobs-and-handlers.md#enqueue-the-next-job)": can(

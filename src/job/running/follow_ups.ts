@@ -113,7 +113,7 @@ export class FollowUps {
     const bytes = this.#bytes + bytesOf(followUps);
     if (count > MAX_FOLLOW_UPS || bytes > MAX_FOLLOW_UP_BYTES) {
       throw new TooLargeError(
-        `Cannot enqueue from job ${this.#jobId}: it would enqueue ${count} jobs with ${bytes} bytes, and ${MAX_FOLLOW_UPS} with ${MAX_FOLLOW_UP_BYTES} are allowed. Use a Producer for more`,
+        `Cannot enqueue from job ${this.#jobId}: it would enqueue ${count} jobs with ${bytes} bytes, and ${MAX_FOLLOW_UPS} with ${MAX_FOLLOW_UP_BYTES} are allowed. Use jobs.enqueueMany for more`,
       );
     }
     this.#count = count;
