@@ -13,7 +13,7 @@ import type { AppHeaders } from "./app_headers.ts";
 import type { Host } from "./host.ts";
 import type { Waking } from "./waking.ts";
 
-/** The methods of a {@linkcode Producer}. */
+/** The methods that enqueue, find and manage jobs. */
 export interface ProducerMethods extends Omit<Producer, "with"> {
   /** Returns methods that enqueue within your own database transaction. */
   with(transaction: object): ProducerMethods;

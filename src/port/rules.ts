@@ -49,7 +49,7 @@ export const MAX_LIMITED_KEYS = 1_000;
 export interface KeyLimitMethods {
   /**
    * Replaces the limit of a key, or removes it. It stays whatever rules `open` brings, and whether or not the
-   * key has jobs. Returns false and changes nothing if {@linkcode MAX_LIMITED_KEYS} other keys have one.
+   * key has jobs. Returns false and changes nothing if 1,000 other keys have one.
    *
    * A higher limit makes the key's next job ready at once. A looser rate does so after one of its intervals at
    * the latest.

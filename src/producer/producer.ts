@@ -222,7 +222,7 @@ export class Producer {
    *
    * @param requestId names the call. If it is repeated with the same jobs within a minute, nothing is added,
    * and the result is the same.
-   * @throws as {@linkcode Producer.enqueueMany}.
+   * @throws as `enqueueMany`.
    */
   async enqueueRaw(
     queue: QueueRef,
