@@ -138,7 +138,7 @@ async function openSession(
       `${why}. Set EDDY_BROKER, or the option broker, to the URL of Postgres or Redis`,
     );
   }
-  const warning = broker === undefined && spec.kind === "sqlite" ? unloadedBrokerWarning() : undefined;
+  const warning = broker === undefined ? unloadedBrokerWarning() : undefined;
   if (warning !== undefined) (log ?? consoleLog)("warn", warning, {});
   const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
   return new Session(connection, platform, worker, budget, log);

@@ -13,19 +13,28 @@ import { isPermitted } from "./detect.ts";
 const FILES: readonly string[] = [".env.local", ".env"];
 const VARIABLES: readonly string[] = ["EDDY_BROKER", "UPSTASH_REDIS_REST_URL"];
 
-/** Returns a warning if no variable names a broker, but a file does. It never shows the URL. */
+/** Returns a warning if the files name another broker than the variables. It never shows a URL. */
 export function unloadedBrokerWarning(): string | undefined {
-  if (VARIABLES.some((variable) => process.env[variable])) return undefined;
+  const used = VARIABLES.find((variable) => process.env[variable]);
+  if (used !== undefined) {
+    const local = valueIn(".env.local", used);
+    const isOverridden = local !== undefined && local !== process.env[used];
+    return isOverridden && valueIn(".env", used) === process.env[used]
+      ? warning("the broker in .env", ".env.local", used)
+      : undefined;
+  }
   // A variable that is set, even to nothing, overrides the files in the commands too.
   for (const variable of VARIABLES.filter((one) => process.env[one] === undefined)) {
     const file = FILES.find((one) => valueIn(one, variable) !== undefined);
     const url = file && valueIn(file, variable);
     if (url === DEFAULT_BROKER) return undefined;
-    if (url) {
-      return `Using ${DEFAULT_BROKER}, although ${file} sets ${variable}. The eddy commands load that file, so they will not see these jobs. Load it here too, for example with --env-file=${file}`;
-    }
+    if (url) return warning(DEFAULT_BROKER, file, variable);
   }
   return undefined;
+}
+
+function warning(broker: string, file: string, variable: string): string {
+  return `Using ${broker}, although ${file} sets ${variable}. The eddy commands load that file, so they will not see these jobs. Load it here too, for example with --env-file=${file}`;
 }
 
 /** Returns a variable's last value in a file. Undefined if it has none, or if the file cannot be read. */

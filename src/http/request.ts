@@ -303,6 +303,7 @@ export async function readLimited(request: Request, maxBytes: number): Promise<U
 
 /** Yields the chunks of a request's body. Leaving the loop early cancels the body. */
 export async function* chunksOf(request: Request): AsyncGenerator<Uint8Array> {
+  if (request.bodyUsed) takenBefore();
   if (request.body === null) return assertNoneSent(request);
   const reader = request.body.getReader();
   let isWhole = false;
@@ -325,7 +326,12 @@ export async function* chunksOf(request: Request): AsyncGenerator<Uint8Array> {
 
 /** Call for an empty body. If a framework has taken its options, a route would act on all jobs. */
 function assertNoneSent({ headers }: Request): void {
-  if (!(Number(headers.get("content-length")) > 0)) return;
+  // A request without a body can be chunked too, but it has no type.
+  const isChunked = headers.has("transfer-encoding") && headers.has("content-type");
+  if (isChunked || Number(headers.get("content-length")) > 0) takenBefore();
+}
+
+function takenBefore(): never {
   const fix = "Mount Eddy's routes before any body parser, such as express.json()";
   throw new Refusal(400, "cut-off", `The request's body was sent, but did not reach Eddy. ${fix}`);
 }

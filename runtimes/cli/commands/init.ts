@@ -4,12 +4,13 @@
  * @module
  */
 import { existsSync } from "node:fs";
-import { cp, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
+import { cp, mkdir, readdir, readFile, realpath, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { agentsFile } from "../agents_file.ts";
 import { defineCommand } from "../command.ts";
-import { UsageError } from "../flags.ts";
+import { CommandError, UsageError } from "../flags.ts";
 import { type Runtime, usableRuntime } from "../installed_runtimes.ts";
+import { systemCodeOf } from "../output.ts";
 import { PACKAGE_ROOT, packInto } from "../own_package.ts";
 import { printable } from "../printable.ts";
 
@@ -39,8 +40,14 @@ eddy.sqlite*
 worker-configuration.d.ts
 `;
 
-/** The files of `npm install`, for example of a newer Node. A new project can be beside them. */
-const FROM_NPM: readonly string[] = ["package.json", "package-lock.json", "node_modules"];
+/** A new project can be beside these files, such as those of `git init` or `npm install node`. */
+const HARMLESS: readonly string[] = [
+  "package.json",
+  "package-lock.json",
+  "node_modules",
+  ".git",
+  ".DS_Store",
+];
 
 /** A package.json. */
 type Manifest = Partial<
@@ -69,17 +76,19 @@ export default defineCommand({
       | undefined;
     if (template === undefined)
       throw new UsageError("Missing --template: this machine has no Bun, Deno, or Node 22.18 or later");
-    await mkdir(folder, { recursive: true });
-    if ((await readdir(folder)).some((name) => !FROM_NPM.includes(name)))
+    await mkdir(folder, { recursive: true }).catch((error) => {
+      throw new CommandError(`Cannot create the folder "${printable(folder)}" (${systemCodeOf(error)})`);
+    });
+    if ((await readdir(folder)).some((name) => !HARMLESS.includes(name)))
       throw new UsageError(`The folder ${printable(folder)} is not empty. Name a new one`);
     const manifest = join(folder, "package.json");
-    const former = existsSync(manifest) ? JSON.parse(await readFile(manifest, "utf8")) : undefined;
+    const former = existsSync(manifest) ? await readManifest(manifest) : undefined;
     // These come first, because they can fail. The folder is then as before, so the same command works later.
     const docs = join(PACKAGE_ROOT, "docs");
     // Tools that prune `node_modules` delete the manual.
     const agents = existsSync(join(docs, "README.md")) ? agentsFile(docs) : undefined;
     const file = await packInto(folder);
-    await cp(join(PACKAGE_ROOT, "templates", template), folder, { recursive: true });
+    await cp(join(PACKAGE_ROOT, "templates", template), await realpath(folder), { recursive: true });
     if (former !== undefined) await mergeInto(manifest, former);
     await writeFile(join(folder, ".gitignore"), GITIGNORE);
     if (agents === undefined) io.err("Wrote no AGENTS.md, because this copy of Eddy has no manual");
@@ -97,6 +106,12 @@ export default defineCommand({
     return 0;
   },
 });
+
+async function readManifest(path: string): Promise<Manifest> {
+  const manifest: unknown = await new Response(await readFile(path, "utf8")).json().catch(() => null);
+  if (typeof manifest === "object" && manifest !== null) return manifest;
+  throw new UsageError(`${printable(path)} is not a JSON object. Correct it, or name a new folder`);
+}
 
 /** Adds to a template's package.json what the folder's former one had, such as installed packages. */
 async function mergeInto(path: string, former: Manifest): Promise<void> {

@@ -67,8 +67,21 @@ test.each([
   expect(lines[0]).not.toMatch(/secret|other/);
 });
 
+test("a script that has loaded only .env hears that .env.local names another broker", async () => {
+  const files = { ".env": OTHER, ".env.local": "EDDY_BROKER=sqlite:local.sqlite" };
+  const lines = await warningsWith(files, { env: { EDDY_BROKER: "sqlite:other.sqlite" } });
+  expect(lines).toEqual([
+    expect.stringMatching(/although .env.local sets EDDY_BROKER.+--env-file=.env.local$/),
+  ]);
+});
+
 test.each([
   ["no file", {}, {}],
+  [
+    "both files agree",
+    { ".env": OTHER, ".env.local": OTHER },
+    { env: { EDDY_BROKER: "sqlite:other.sqlite" } },
+  ],
   ["other variables", { ".env": `# ${OTHER}TO_${OTHER}EDDY_BROKER_TOKEN=x\nEDDY_BROKER= # none\n` }, {}],
   ["the default broker", { ".env": "EDDY_BROKER='sqlite:eddy.sqlite'" }, {}],
   [".env.local unsets it", { ".env": OTHER, ".env.local": "EDDY_BROKER=" }, {}],

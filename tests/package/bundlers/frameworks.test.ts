@@ -241,6 +241,17 @@ describe.each(Object.entries(FRAMEWORKS))(
       await app.prints("Hello, after@example.com!");
     });
 
+    if (name === "Hono" || name === "Express") {
+      test("an open stream does not keep the worker running at a shutdown", async () => {
+        await project.write({ [shared]: observedJobs() });
+        await using app = await project.serve(`exec ${start}`, SECRETS);
+        const stream = await app.get("/admin/jobs/v1/events", "token");
+        expect(stream.status).toBe(200);
+        void app.terminate();
+        await app.prints("Stopped the worker");
+      });
+    }
+
     if (name === "NestJS") {
       test("as CommonJS", async () => {
         await project.write({ [shared]: observedJobs() });

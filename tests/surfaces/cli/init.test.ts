@@ -63,6 +63,26 @@ test("a folder with only npm's files, as after `npm install node`, is taken with
   expect(await init()).toMatchObject({ code: 2, err: expect.stringContaining("is not empty") });
 });
 
+test("a new git repository is taken, also through a link", async () => {
+  await using folder = await scratch();
+  await mkdir(folder.file("real/.git"), { recursive: true });
+  await symlink(folder.file("real"), folder.file("link"));
+  expect(await eddy(["init", "link", "--template", "node"], { cwd: folder.path })).toMatchObject({ code: 0 });
+  expect(await readdir(folder.file("real"))).toContain("worker.ts");
+});
+
+test.each([
+  [".", "{", "package.json is not a JSON object"],
+  [".", "null", "package.json is not a JSON object"],
+  ["package.json", "{}", 'Cannot create the folder "package.json"'],
+  ["", "{}", 'Cannot create the folder ""'],
+])("the folder %p beside the manifest %p is refused, and nothing is written", async (name, manifest, why) => {
+  await using folder = await scratch({ "package.json": manifest });
+  const { err } = await eddy(["init", name, "--template", "node"], { cwd: folder.path });
+  expect(err).toContain(why);
+  expect(await readdir(folder.path)).toEqual(["package.json"]);
+});
+
 test("if npm cannot pack Eddy, the message says so, and the same command works later", async () => {
   await using folder = await scratch();
   await mkdir(folder.file("bin"));
