@@ -195,7 +195,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "POST /v1/queues/{queue}/jobs/{id}/cancel": {
     id: "cancelJob",
     tag: "Jobs",
-    summary: "Deletes the job. If it runs, its handler's signal is aborted",
+    summary: "Deletes a plain job, or undoes a run. If it is running, its signal is aborted",
     description:
       "A workflow's run is not deleted. A worker undoes its steps, and the run stays as cancelled.",
     responses: { 200: response.CHANGED_JOB },
