@@ -239,13 +239,14 @@ describe.each(sized(["2f20e1ae", "87c04888"], COMMITS))("the schema of %s", (com
   });
 
   test("has no commit until it is upgraded, and then commits beside an old worker", async () => {
-    const hasCommit = (await version()) >= 6;
+    const stored = await version();
+    const hasCommit = stored >= 6;
     const broker = new PostgresBroker({ client: sql });
     await sql.begin(async (tx) => {
       const within = broker.within(tx);
       const queue = await opened(within);
       expect(within.capabilities.has("commit")).toBe(hasCommit);
-      expect(within.capabilities.has("unseenSignals")).toBe(false);
+      expect(within.capabilities.has("unseenSignals")).toBe(stored >= 7);
       if (!hasCommit) await expect(queue.forget!("old")).rejects.toThrow("the Postgres schema is too old");
     });
     const old = await openOld();

@@ -7,7 +7,7 @@ import { type Played, play } from "./world.ts";
 test("a few hundred worlds contain every kind of event", async () => {
   const sum = new Map<string, number>();
   const add = (name: string, count: number) => sum.set(name, (sum.get(name) ?? 0) + count);
-  for (let seed = 1; seed <= 600; seed += 1) {
+  for (let seed = 1; seed <= 900; seed += 1) {
     const { tally, starts, violation }: Played = await play(generatePlan(seed));
     expect(violation).toBeUndefined();
     add("starts", starts);
