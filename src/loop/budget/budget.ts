@@ -14,7 +14,7 @@ import { type Broker, type BrokerQueue, type Delivery, supports } from "../../br
 import { Semaphore } from "../../util/async.ts";
 import type { Measured } from "../claim_size.ts";
 import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
-import { awaitedAt, freePollAt, isNear, NEAR_MS, pollGapMs } from "../polling.ts";
+import { awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
 import { type Budget, type CutShort, NEVER, type QueueState, type RequestKind } from "../state.ts";
 import {
@@ -65,8 +65,11 @@ const UNKNOWN_REQUESTS = 3;
 const UPKEEP_SHARE = 0.5;
 /** The share of the requests that polls of empty queues may use. */
 const POLLING_SHARE = 0.1;
-/** The most time of a drain that a job is put off for, if only a person can help it, in milliseconds. */
-const MAX_PUT_OFF_MS = 50_000;
+/**
+ * A job that only a person can help is put off this long, in milliseconds. A later drain cannot tell it from
+ * other jobs that are due soon, so it should come due rarely, and with a cron of each minute.
+ */
+const PUT_OFF_MS = 60_000;
 /** The processor time that is planned for one step or wait, in milliseconds. */
 const CPU_MS_PER_STEP = 3;
 
@@ -457,8 +460,7 @@ export class DrainBudget implements Budget {
 
   get unawaitedDelayMs(): number {
     const { maxWaitMs, waitsForDelayed } = this.#limits;
-    const leftMs = Math.ceil(maxWaitMs - this.elapsedMs);
-    return waitsForDelayed && leftMs > 0 ? Math.min(leftMs, MAX_PUT_OFF_MS) + NEAR_MS : 0;
+    return waitsForDelayed && this.elapsedMs < maxWaitMs ? PUT_OFF_MS : 0;
   }
 
   waitsFor(queue: QueueState): boolean {
