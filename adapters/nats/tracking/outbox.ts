@@ -47,9 +47,10 @@ export function withEffects<T extends HasOutbox>(
   { writes = [], jobs = [], toJobs = [], toGroups = [] }: NewEffects,
 ): T {
   const outbox = [...(value.outbox ?? [])];
-  if (writes.length > 0) outbox.push({ id: crypto.randomUUID(), kind: "records", writes });
   if (jobs.length > 0)
     outbox.push({ id: crypto.randomUUID(), kind: "enqueue", jobs: jobs.map(toSavedFollowUp) });
+  // After the jobs, so that a run is listed as ended only once a cancel can find its successor.
+  if (writes.length > 0) outbox.push({ id: crypto.randomUUID(), kind: "records", writes });
   for (const message of toJobs) outbox.push({ id: crypto.randomUUID(), kind: "job", message });
   for (const message of toGroups) outbox.push({ id: crypto.randomUUID(), kind: "group", message });
   return outbox.length === 0 ? value : { ...value, outbox };

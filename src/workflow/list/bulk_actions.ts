@@ -118,6 +118,8 @@ async function reasonOf(error: unknown, { target, entry }: FoundRuns): Promise<s
   if (error instanceof RunRefusedError || error instanceof TooLargeError)
     return error.message.slice(error.message.indexOf(`${entry.id}: `) + entry.id.length + 2);
   if (!(error instanceof UnknownJobError)) throw error;
-  await unlist(target.queue, [entry]);
+  // Without transactions, a run is listed before it is stored.
+  const mayArrive = entry.version === 0 && target.platform.wallNow() - entry.changedAt < CLOCK_SLACK_MS;
+  if (!mayArrive) await unlist(target.queue, [entry]);
   return "it is gone";
 }
