@@ -2,8 +2,8 @@
  * The contract between Eddy and a queue broker.
  *
  * An adapter implements {@linkcode Broker}, which is one connection, and {@linkcode BrokerQueue}, one queue
- * of it. `docs/contributing/write-an-adapter.md` shows how. The cases in `conformance/` test that an adapter keeps this
- * contract.
+ * of it. `docs/contributing/write-an-adapter.md` shows how. The cases in `conformance/` test that an adapter
+ * keeps this contract.
  *
  * Four rules hold for every method of a queue:
  *
