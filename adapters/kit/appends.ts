@@ -1,5 +1,5 @@
 /**
- * Gives `verdictAppend` to a broker that has `append`, and carries out a request in one transaction.
+ * Gives `verdictAppend` to an adapter that has `append`, and carries out a request in one transaction.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The check of `Commit.continues`, for brokers that are written in TypeScript.
+ * The check of `Commit.continues`, for adapters that are written in TypeScript.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Signals and messages between jobs, for brokers that are written in TypeScript. See `port/signals.ts`.
+ * Signals and messages between jobs, for adapters that are written in TypeScript. See `port/signals.ts`.
  *
  * @module
  */

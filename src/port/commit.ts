@@ -22,8 +22,8 @@ export const MAX_RECORD_LENGTH = 200_000;
 export interface Commit<FollowUp> {
   /**
    * Up to `MAX_RECORDS` records of the job's queue, with different names. They are written whatever their
-   * version is. Each costs the same however many records the queue has. Watches need not be woken. A record that
-   * has a due time must get one in each write.
+   * version is. Each costs the same however many records the queue has. Watches need not be woken. A
+   * record that has a due time must get one in each write.
    */
   readonly writes?: readonly Omit<RecordWrite, "ifVersion">[] | undefined;
   /**

@@ -39,8 +39,8 @@ export interface JobWatchMethods {
    * Extra calls do no harm. The caller still polls now and then, for changes with other causes. If the
    * subscription breaks, `isPolling` returns true.
    *
-   * Jobs that nobody watches should cost nothing more. A watch that was closed must not keep a process alive for
-   * more than a second.
+   * Jobs that nobody watches should cost nothing more. A watch that was closed must not keep a process alive
+   * for more than a second.
    */
   watchJob?(id: string, listener: JobListener): Promise<JobWatch>;
 

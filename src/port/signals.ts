@@ -1,9 +1,9 @@
 /**
  * Jobs that wait for signals and for other jobs. Needs the capability `signals`.
  *
- * Each job has a list of signals, from which only a wait can remove some. It stays with the job in every state, also with a dead
- * letter, and is deleted when the job is acked or deleted. A later job with the same id starts with none.
- * A waiting job is a delayed job that some signals make ready early.
+ * Each job has a list of signals, from which only a wait can remove some. It stays with the job in every
+ * state, also with a dead letter, and is deleted when the job is acked or deleted. A later job with the same
+ * id starts with none. A waiting job is a delayed job that some signals make ready early.
  *
  * When `cancel`, `clear` or a message deletes a job that is not done, the broker sends messages in the same
  * step: `cancel` to each of its {@linkcode Wait.children}, and the answer {@linkcode GONE} to its parent.

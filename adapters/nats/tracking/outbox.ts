@@ -49,7 +49,7 @@ export function withEffects<T extends HasOutbox>(
   const outbox = [...(value.outbox ?? [])];
   if (jobs.length > 0)
     outbox.push({ id: crypto.randomUUID(), kind: "enqueue", jobs: jobs.map(toSavedFollowUp) });
-  // After the jobs, so that a run is listed as ended only once a cancel can find its successor.
+  // Records come after jobs. Otherwise a cancel could see a run as ended, and not yet see its successor.
   if (writes.length > 0) outbox.push({ id: crypto.randomUUID(), kind: "records", writes });
   for (const message of toJobs) outbox.push({ id: crypto.randomUUID(), kind: "job", message });
   for (const message of toGroups) outbox.push({ id: crypto.randomUUID(), kind: "group", message });

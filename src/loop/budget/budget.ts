@@ -67,7 +67,7 @@ const UPKEEP_SHARE = 0.5;
 const POLLING_SHARE = 0.1;
 /**
  * A job that only a person can help is put off this long, in milliseconds. A later drain cannot tell it from
- * other jobs that are due soon, so it should come due rarely, and with a cron of each minute.
+ * other delayed jobs, and waits if it is due soon. After a minute, it is due just as the next cron starts.
  */
 const PUT_OFF_MS = 60_000;
 /** The processor time that is planned for one step or wait, in milliseconds. */
