@@ -122,5 +122,31 @@ describe.each(Object.entries({ sqlite, postgres, nats, redis: () => startRedisOv
       const { status, notUndone } = (await jobs.find(parents, "p"))!.run!;
       expect([status, notUndone]).toEqual(["cancelled", undefined]);
     });
+
+    test("a child that a finished run has left running outlasts the cancel of that run's parent", async () => {
+      const mails = queue("left_mails").handle(() => {}, { keepDone: { for: "1 hour" } });
+      const children = queue("left_children").workflow((run) =>
+        Promise.any([run.invoke("mail", mails, null), run.sleep("rest", 50)]).then(() => {}),
+      );
+      const parents = queue("left_parents").workflow((run) => run.invoke("child", children, null));
+      await unfinished(mails, children);
+      await jobs.enqueue(parents, null, { id: "p" });
+      const childOf = async (of, id) => (await jobs.find(of, id))?.run?.calls[0]?.child?.id;
+      {
+        await using _ = await working(parents);
+        await until(
+          "the child waits",
+          async () => (await unfinished(children)) === 1 && (await childOf(parents, "p")) !== undefined,
+        );
+      }
+      const child = await childOf(parents, "p");
+      await using _children = await working(children);
+      await jobs.result(children, child);
+      await jobs.cancel(parents, "p");
+      await using _others = await working(parents, mails);
+      await until("all have ended", async () => (await unfinished(parents, mails)) === 0);
+      expect((await jobs.find(parents, "p"))!.run!.status).toBe("cancelled");
+      expect((await jobs.find(mails, await childOf(children, child)))!.state).toBe("done");
+    });
   },
 );

@@ -13,6 +13,12 @@ import { playRetention } from "./retention.ts";
 import type { Stage } from "./stage.ts";
 import { type Action, callsIn, DEADLINE_MS, type Part, type Story, withDescendants } from "./story.ts";
 
+interface Descendant {
+  readonly id: string;
+  readonly parts: readonly Part[];
+  readonly children: readonly Descendant[];
+}
+
 const hasEnded = ({ status }: Shown): boolean => ["done", "failed", "cancelled"].includes(status);
 const workflow = (name: string) => queue<Body>(name).workflow(() => {});
 const children = workflow("children");
@@ -101,18 +107,26 @@ class Operator {
   }
 
   /** Returns the descendants that the run and its children wait for. */
-  async #awaitedChildren(
-    id = this.#id,
-    parts = this.#story.body,
-  ): Promise<{ id: string; parts: readonly Part[] }[]> {
+  async #awaitedChildren(id = this.#id, parts = this.#story.body): Promise<Descendant[]> {
     const found = [];
     const calls = callsIn(parts).filter(({ body }) => body);
     for (const { name, state, child } of calls.length > 0 ? ((await this.#find(id))?.calls ?? []) : []) {
       const body = calls.find((call) => call.name === name)?.body;
       if (body && child && state === "open")
-        found.push({ id: child.id, parts: body }, ...(await this.#awaitedChildren(child.id, body)));
+        found.push({ id: child.id, parts: body, children: await this.#awaitedChildren(child.id, body) });
     }
     return found;
+  }
+
+  async #unbegunBelow(descendants: readonly Descendant[]): Promise<string[]> {
+    const names = [];
+    for (const { id, parts, children } of descendants) {
+      const run = await this.#find(id);
+      names.push(...this.#unbegun(run, parts));
+      // A run that is done waits for no child, although the call is still open in its record.
+      if (run?.status !== "done") names.push(...(await this.#unbegunBelow(children)));
+    }
+    return names;
   }
 
   /** Returns true if the run has accepted the cancel. */
@@ -160,8 +174,8 @@ class Operator {
       // A child that is enqueued during the cancel was about to begin.
       const descendants = await this.#awaitedChildren();
       if (!(await this.#sendCancel()) || this.#cancel) return;
-      const [unbegun, below] = [await this.#accepted(verb, "cancelled"), [] as string[]];
-      for (const { id, parts } of descendants) below.push(...this.#unbegun(await this.#find(id), parts));
+      const unbegun = await this.#accepted(verb, "cancelled");
+      const below = await this.#unbegunBelow(descendants);
       if (below.length > 0) this.#books.covered.add("unbegun descendant");
       this.#cancel = { unbegun, below };
       return;
