@@ -10,8 +10,12 @@ import { MUTANTS } from "./list.ts";
 import type { Mutant } from "./mutant.ts";
 import { Tree } from "./tree.ts";
 
-/** The time limit of a mutant's tests. A mutant with an endless loop uses all of it. */
-const TIMEOUT_MS = 120_000;
+/** The time limit of a test file without a mutant. */
+const SOUND_LIMIT_MS = 600_000;
+/** A mutant counts as an endless loop if its tests take twice as long as without it, plus this. */
+const SLACK_MS = 60_000;
+
+type FileTimes = ReadonlyMap<string, number>;
 
 async function main(names: readonly string[]): Promise<number> {
   const unknown = names.filter((name) => !MUTANTS.some((one) => one.name === name));
@@ -23,9 +27,10 @@ async function main(names: readonly string[]): Promise<number> {
   const chosen = names.length === 0 ? MUTANTS : MUTANTS.filter((one) => names.includes(one.name));
   const tree = new Tree();
   try {
-    if (!(await soundIsGreen(tree, chosen))) return 1;
+    const soundMs = await timeSoundTests(tree, chosen);
+    if (soundMs === undefined) return 1;
     const alive: Mutant[] = [];
-    for (const mutant of chosen) if (!(await dies(tree, mutant))) alive.push(mutant);
+    for (const mutant of chosen) if (!(await dies(tree, mutant, soundMs))) alive.push(mutant);
     console.log(`${chosen.length - alive.length} of ${chosen.length} mutants died`);
     for (const { name, loses } of alive)
       console.log(`  lives: ${name} (no test noticed the loss of: ${loses})`);
@@ -35,21 +40,24 @@ async function main(names: readonly string[]): Promise<number> {
   }
 }
 
-/** Without a mutant all tests must pass. Otherwise a failing test would prove nothing. */
-async function soundIsGreen(tree: Tree, mutants: readonly Mutant[]): Promise<boolean> {
+/** Returns the time of each file without a mutant. Undefined if one fails, because it would prove nothing. */
+async function timeSoundTests(tree: Tree, mutants: readonly Mutant[]): Promise<FileTimes | undefined> {
+  const times = new Map<string, number>();
   for (const file of new Set(mutants.flatMap((one) => one.tests))) {
-    const { failed, passed } = await tree.run([file], TIMEOUT_MS * 2);
+    const { failed, passed, ms } = await tree.run([file], SOUND_LIMIT_MS);
+    times.set(file, ms);
     if (failed === undefined && passed > 0) continue;
     console.log(
       `Cannot run mutants: ${file} fails without a mutant (${failed ?? "no test ran"}). Fix it first`,
     );
-    return false;
+    return undefined;
   }
-  return true;
+  return times;
 }
 
-async function dies(tree: Tree, mutant: Mutant): Promise<boolean> {
-  const { failed, ms } = await tree.run(mutant.tests, TIMEOUT_MS, mutant);
+async function dies(tree: Tree, mutant: Mutant, soundMs: FileTimes): Promise<boolean> {
+  const limitMs = mutant.tests.reduce((sum, file) => sum + 2 * Math.ceil(soundMs.get(file) ?? 0), SLACK_MS);
+  const { failed, ms } = await tree.run(mutant.tests, limitMs, mutant);
   const by = failed === undefined ? "LIVES" : failed.slice(0, 100);
   console.log(`${mutant.name.padEnd(40)} ${(ms / 1_000).toFixed(1).padStart(6)} s  ${by}`);
   return failed !== undefined;

@@ -71,10 +71,13 @@ export class Tree {
 
   async #test(tests: readonly string[], timeoutMs: number): Promise<TestRun> {
     const startedAt = performance.now();
-    const child = Bun.spawn(
-      [process.execPath, "test", "--timeout", "60000", ...tests.map((one) => `./${relative(".", one)}`)],
-      { cwd: this.#folder, stdout: "pipe", stderr: "pipe", env: ENV },
-    );
+    const files = tests.map((one) => `./${relative(".", one)}`);
+    const child = Bun.spawn([process.execPath, "test", "--bail", "--timeout", "60000", ...files], {
+      cwd: this.#folder,
+      stdout: "pipe",
+      stderr: "pipe",
+      env: ENV,
+    });
     let timedOut = false;
     const timer = setTimeout(() => {
       timedOut = true;
