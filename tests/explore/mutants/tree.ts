@@ -77,6 +77,12 @@ export class Tree {
       stdout: "pipe",
       stderr: "pipe",
       env: ENV,
+      detached: true,
+    });
+    // A run that ends early skips `afterAll`, which would leave workerd running.
+    const exited = child.exited.then(async (code) => {
+      await Bun.$`bash -c ${`kill -- -${child.pid}`}`.nothrow().quiet();
+      return code;
     });
     let timedOut = false;
     const timer = setTimeout(() => {
@@ -88,7 +94,7 @@ export class Tree {
       new Response(child.stderr).text(),
     ]);
     clearTimeout(timer);
-    const code = await child.exited;
+    const code = await exited;
     const ms = performance.now() - startedAt;
     const text = `${out}\n${err}`;
     const passed = Number(/^\s*(\d+) pass$/m.exec(text)?.[1] ?? 0);
