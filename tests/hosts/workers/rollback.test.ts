@@ -1,7 +1,6 @@
 /** A deploy drops the handler of a queue in a Durable Object, and a rollback brings it back. */
 import { expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { eventually } from "../../support/eventually.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
 
@@ -43,11 +42,10 @@ test("a job that came due without its handler runs after the rollback, without a
   await using app = await begin();
   const broken = await app.deploy(false);
   await broken.json("/", { method: "POST", body: "100" });
-  const warnings = await eventually(
-    () => broken.json<string[]>("/"),
-    (lines) => lines.length > 0,
-  );
-  expect(warnings).toEqual([WARNING]);
+  // The warning comes with the first poll, after 30 seconds. That is when `eventually` would give up.
+  const warnings = () => broken.json<string[]>("/");
+  while ((await warnings()).length === 0) await Bun.sleep(100);
+  expect(await warnings()).toEqual([WARNING]);
   await app.deploy(true);
   expect(await app.ran).toBe("/ada");
 }, 120_000);
