@@ -55,7 +55,7 @@ export interface Wait {
   /** True to ignore `children`, so that those of the last wait stay in force. Needs `commit`. */
   readonly keepsChildren?: boolean | undefined;
   /**
-   * Removes the signals with these names from among the first `seen`. Their names are then free, and so is their
+   * Removes the signals with these names from among the first `seen`. That frees their names and their
    * room. This comes before the verdict's messages. Needs `commit`.
    */
   readonly forgets?: readonly string[] | undefined;

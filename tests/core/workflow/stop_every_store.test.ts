@@ -123,7 +123,7 @@ describe.each(Object.entries({ sqlite, postgres, nats, redis: () => startRedisOv
       expect([status, notUndone]).toEqual(["cancelled", undefined]);
     });
 
-    test("a child that a finished run has left running outlasts the cancel of that run's parent", async () => {
+    test("a cancel does not reach a grandchild whose parent has finished without it", async () => {
       const mails = queue("left_mails").handle(() => {}, { keepDone: { for: "1 hour" } });
       const children = queue("left_children").workflow((run) =>
         Promise.any([run.invoke("mail", mails, null), run.sleep("rest", 50)]).then(() => {}),

@@ -12,7 +12,7 @@ import { Tree } from "./tree.ts";
 
 /** The time limit of a test file without a mutant. */
 const SOUND_LIMIT_MS = 600_000;
-/** A mutant counts as an endless loop if its tests take twice as long as without it, plus this. */
+/** A mutant's tests get twice their usual time, plus this. After that, it counts as an endless loop. */
 const SLACK_MS = 60_000;
 
 type FileTimes = ReadonlyMap<string, number>;
