@@ -29,13 +29,16 @@ export function freePlanCases(store: () => TemplateOptions) {
 
   test("requests that Eddy cannot see are learned", async () => {
     await using app = await start({ options: { leaseMs: 3_000 } });
-    await app.enqueue(jobs(120, "binding"));
-    expect(await app.finish()).toBe(0);
-    await app.workerd.records();
-    await app.enqueue(jobs(90, "binding"));
-    expect(await app.finish()).toBe(0);
+    const refusalsOf = async (count: number, allCalls: number) => {
+      await app.enqueue(jobs(count, "binding"));
+      // A poll would renew an object's limits, so that it might never reach them.
+      while (new Set(app.calls).size < allCalls) await app.work();
+      expect(await app.finish()).toBe(0);
+      return (await app.workerd.records()).filter(({ refused }) => refused > 0);
+    };
+    expect(await refusalsOf(120, 240)).not.toEqual([]);
+    expect(await refusalsOf(90, 420)).toEqual([]);
     expect(new Set(app.calls).size).toBe(420);
-    expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
   });
 
   test.each([
