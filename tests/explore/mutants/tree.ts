@@ -84,16 +84,20 @@ export class Tree {
       await Bun.$`bash -c ${`kill -- -${child.pid}`}`.nothrow().quiet();
       return code;
     });
+    // Ctrl-C does not reach a detached process.
+    const kill = () => child.kill("SIGKILL");
+    process.once("SIGINT", kill);
     let timedOut = false;
     const timer = setTimeout(() => {
       timedOut = true;
-      child.kill("SIGKILL");
+      kill();
     }, timeoutMs);
     const [out, err] = await Promise.all([
       new Response(child.stdout).text(),
       new Response(child.stderr).text(),
     ]);
     clearTimeout(timer);
+    process.off("SIGINT", kill);
     const code = await exited;
     const ms = performance.now() - startedAt;
     const text = `${out}\n${err}`;
