@@ -29,10 +29,10 @@ export function freePlanCases(store: () => TemplateOptions) {
 
   test("requests that Eddy cannot see are learned", async () => {
     await using app = await start({ options: { leaseMs: 3_000 } });
-    const refusalsOf = async (count: number, allCalls: number) => {
+    const refusalsOf = async (count: number, totalCalls: number) => {
       await app.enqueue(jobs(count, "binding"));
-      // A poll would renew an object's limits, so that it might never reach them.
-      while (new Set(app.calls).size < allCalls) await app.work();
+      // `finish` polls the object, and each poll resets its request limit. So wait for the calls first.
+      while (new Set(app.calls).size < totalCalls) await app.work();
       expect(await app.finish()).toBe(0);
       return (await app.workerd.records()).filter(({ refused }) => refused > 0);
     };
