@@ -1,10 +1,13 @@
 // needs: browser, postgres, registry, release
 /** Installs each framework of the guide with the packed Eddy, builds the guide's files, and uses the app. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { once } from "node:events";
 import { readdirSync } from "node:fs";
+import { connect } from "node:net";
 import { openPage, startBrowser } from "../../support/browser.ts";
 import { FRAMEWORKS_PAGE, pageAt, RELEASE_FRAMEWORKS } from "../../support/pages.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
+import { until } from "../../support/until.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
 import { ADA, INVALID_BODIES, jsonPost, Project, SLOW_MS } from "./project.ts";
 
@@ -140,6 +143,20 @@ async function enqueue({ url }, to: string) {
   expect(response.status, await response.text()).toBe(201);
 }
 
+/** Sends a request whose body never comes. Returns its socket once the server waits for the body. */
+async function beginRequest({ url }) {
+  const socket = connect(Number(new URL(url).port), "127.0.0.1");
+  const headers = [
+    "host: localhost",
+    "content-type: application/json",
+    "content-length: 2",
+    "expect: 100-continue",
+  ];
+  socket.write(`POST /signup HTTP/1.1\r\n${headers.join("\r\n")}\r\n\r\n`);
+  expect(String(await once(socket, "data"))).toContain("100 Continue");
+  return socket;
+}
+
 let postgres: Awaited<ReturnType<typeof startPostgres>>;
 let browser: Awaited<ReturnType<typeof startBrowser>>;
 beforeAll(async () => {
@@ -241,14 +258,19 @@ describe.each(Object.entries(FRAMEWORKS))(
       await app.prints("Hello, after@example.com!");
     });
 
-    if (name === "Hono" || name === "Express") {
-      test("an open stream does not keep the worker running at a shutdown", async () => {
+    if (["Hono", "Express", "NestJS"].includes(name)) {
+      test("with open connections, a shutdown stops the worker first, and then ends the process", async () => {
         await project.write({ [shared]: observedJobs() });
+        await project.run(build);
         await using app = await project.serve(`exec ${start}`, SECRETS);
         const stream = await app.get("/admin/jobs/v1/events", "token");
         expect(stream.status).toBe(200);
-        void app.terminate();
+        const socket = await beginRequest(app);
+        let hasEnded = false;
+        void app.terminate().then(() => (hasEnded = true));
         await app.prints("Stopped the worker");
+        expect(socket.destroyed).toBe(false);
+        await until("the process has ended", () => hasEnded);
       });
     }
 
