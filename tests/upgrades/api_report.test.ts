@@ -16,6 +16,7 @@ test.each([
   ["2f20e1ae", "94a15dd005af6b970a1d9b2dcddf0a952e324b2457943498f8f13419f7e66cbb"],
   ["87c04888", "4474494a20834b62ab510c493a9bb30ef69503919752da9a6f20b0f2bdfebe55"],
   ["8cfdef4d", "00968b522212631d8395facf07c4a945f94273cf8ded9b439c4c3388001e64bc"],
+  ["23faddf0", "fd6da10aa910e48965ef1813ddad725c991eac8210a35a47062e6a405f408f1c"],
 ])("the report of release %s is unchanged", async (commit, checksum) => {
   const text = await Bun.file(join(API, "reports", `${commit}.txt`)).text();
   expect(Bun.SHA256.hash(text, "hex")).toBe(checksum);

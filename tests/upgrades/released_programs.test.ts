@@ -23,10 +23,13 @@ const [redis, nats, postgres] = await Promise.all([startRedisOverHttp(), startNa
 const REDIS = { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token };
 afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[Symbol.asyncDispose]()]));
 
-describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"])("%s", (commit) => {
+const RELEASES = ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0"];
+
+describe.each(RELEASES)("%s", (commit) => {
   const isFirst = commit === "849d2178";
+  const isSince = (release: string) => RELEASES.indexOf(commit) >= RELEASES.indexOf(release);
   // Since 8cfdef4d, the shop replaces the examples of a service, of a cron on Bun and of a queue object.
-  const hasShop = commit === "8cfdef4d";
+  const hasShop = isSince("8cfdef4d");
   const checkout = folder.file(`${commit}/eddy`);
   const tools = { PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}`, DENO_NO_UPDATE_CHECK: "1" };
   const inherited = Object.entries(process.env).filter(([name]) => !/^(EDDY|UPSTASH)_/.test(name));
@@ -92,11 +95,15 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"])("%s"
     } else {
       await sh(readme("init my-jobs"), {}, join(own, ".."));
       expect(existsSync(join(own, "../my-jobs/worker.ts"))).toBe(true);
-      if (commit === "87c04888" || hasShop) {
+      if (isSince("87c04888")) {
         await sh(readme("npm pack"), {}, own);
         await Bun.write(join(own, "app.ts"), readme("createJobs("));
         await Bun.write(join(own, "orders.ts"), readme(".workflow("));
-        expect(await sh("node orders.ts; node app.ts", {}, own)).toContain("Welcome, ada@example.com");
+        // Since 23faddf0, the README's app is a worker file.
+        const [script, output] = isSince("23faddf0")
+          ? [`npx eddy enqueue emails '${MAIL}'; npx eddy drain app.ts`, "E-mail sent"]
+          : ["node app.ts", "Welcome, ada@example.com"];
+        expect(await sh(`node orders.ts; ${script}`, {}, own)).toContain(output);
         return;
       }
       await Bun.write(join(own, "worker.ts"), readme("// worker.ts"));

@@ -29,6 +29,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   "2f20e1ae": { sqlite: 31, objects: 30, redis: 31, nats: 26, postgres: 31, rabbitmq: 6 },
   "87c04888": { sqlite: 66, objects: 66, redis: 66, nats: 61, postgres: 66, rabbitmq: 6 },
   "8cfdef4d": { sqlite: 78, objects: 77, redis: 78, nats: 73, postgres: 78, rabbitmq: 7 },
+  "23faddf0": { sqlite: 85, objects: 84, redis: 85, nats: 78, postgres: 85, rabbitmq: 8 },
 };
 
 /** True if the release also stores the cases of `workflow_cases.ts`. */
@@ -47,16 +48,16 @@ export function releasesOf(store: Store): [commit: string, cases: number][] {
 }
 
 /**
- * The releases that changed what a broker stores. Journals, inboxes, lists and chats changed in 87c04888 and
- * 8cfdef4d, and are the same on every broker. Only RabbitMQ's newest release has all of its cases.
+ * The releases that changed what a broker stores. Journals, inboxes, lists and chats changed from 87c04888
+ * on, and are the same on every broker. Only RabbitMQ's newest release has all of its cases.
  */
 const STORED_FORMS: Readonly<Record<Store, readonly string[]>> = {
-  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"],
-  objects: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d"],
-  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d"],
-  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"],
-  postgres: ["e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"],
-  rabbitmq: ["e183adf3", "8cfdef4d"],
+  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0"],
+  objects: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0"],
+  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0"],
+  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0"],
+  postgres: ["e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0"],
+  rabbitmq: ["e183adf3", "23faddf0"],
 };
 
 /** Returns one release for each stored form, and in the long size all of them. */
