@@ -98,6 +98,24 @@ export class NatsLink {
   }
 
   /**
+   * Runs work that is safe to repeat. A gateway may have forgotten a connection that existed before, so if
+   * that one turns out to be dead, the work runs once more on a new one.
+   */
+  async againIfForgotten(waitMs: number, work: () => Promise<void>): Promise<void> {
+    const earlier = this.#session;
+    if (!earlier?.isUp) return await work();
+    try {
+      await work();
+    } catch (error) {
+      if (!(error instanceof BrokerError) || error instanceof BrokerRefusedError) throw error;
+      // A request may time out before the pings have ended the connection.
+      if (earlier.isUp) await settledWithin(this.#options.setTimer, waitMs, earlier.flush());
+      if (earlier.isUp) throw error;
+      await work();
+    }
+  }
+
+  /**
    * Ends the connection, after the server has read what was sent before if it answers in time. May be called
    * twice.
    */

@@ -101,7 +101,11 @@ export class NatsQueue implements BrokerQueue {
     return this.#parts.queue.api(verb, this.#timeoutMs);
   }
 
-  async open(): Promise<void> {
+  open(): Promise<void> {
+    return this.#parts.queue.link.againIfForgotten(this.#timeoutMs, () => this.#open());
+  }
+
+  async #open(): Promise<void> {
     const { rules } = this.#settings;
     const { queue, provisioning, tracking } = this.#parts;
     const opening = provisioning.open(this.#settings);

@@ -50,6 +50,13 @@ export class TcpLink {
     for (const socket of this.#sockets) socket.unpipe().resume();
   }
 
+  /** Like `forget`, but answers the next bytes on each of those connections with a reset. */
+  forgetAndReset(): void {
+    this.forget();
+    for (const socket of this.#sockets)
+      if (socket.localPort === this.port) socket.once("data", () => socket.resetAndDestroy());
+  }
+
   /** Passes everything on again. Connections that lost bytes are closed, so that both sides start anew. */
   mend(): void {
     if (this.#state === "silent") for (const socket of this.#sockets) socket.destroy();

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { createJobs } from "../../../runtimes/app/mod.ts";
 import { bunPlatform, chooseBroker, openBroker } from "../../../runtimes/bun/mod.ts";
 import { Producer, queue } from "../../../src/mod.ts";
 import { afterForgetting } from "../../support/forgotten.ts";
@@ -33,3 +34,24 @@ test.concurrent("the first enqueue also succeeds if it has to open its queue", a
     await server.stop();
   }
 }, 120_000);
+
+test.concurrent.each(["forget", "forgetAndReset"] as const)(
+  "the next drain runs its jobs after %s",
+  async (how) => {
+    const server = await startNats();
+    const link = await TcpLink.start(() => server.webSocketPort);
+    const queues = ["a", "b"].map((name) => queue(name).handle(() => {}));
+    const jobs = createJobs({ queues, broker: `ws://127.0.0.1:${link.port}` });
+    try {
+      await jobs.drain();
+      for (const one of queues) await jobs.enqueue(one, 1);
+      link[how]();
+      expect(await jobs.drain()).toMatchObject({ jobs: 2, acked: 2, stopped: "empty" });
+    } finally {
+      await jobs.close();
+      await link.stop();
+      await server.stop();
+    }
+  },
+  120_000,
+);
