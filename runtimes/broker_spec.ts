@@ -13,7 +13,7 @@ import {
   takeParameter,
 } from "../adapters/redis/tcp/address.ts";
 import { InvalidOptionError } from "../src/errors.ts";
-import { didYouMean, isPlain, LONGEST_TIMER_MS } from "../src/util/validate.ts";
+import { didYouMean, isPlain, LONGEST_TIMER_MS, nearest } from "../src/util/validate.ts";
 
 /** The kind of a broker, and how to reach it. */
 export type BrokerSpec =
@@ -274,20 +274,28 @@ function wholeIn(text: string, from: number, to: number): number | undefined {
   return /^\d+$/.test(text) && Number(text) >= from && Number(text) <= to ? Number(text) : undefined;
 }
 
-/** Reads addresses that are separated by commas. The parameters of any of them hold for all. */
+/** Reads addresses that are separated by commas. Eddy's parameters in any of them hold for all. */
 export function natsSpec(text: string, env: Env, refuse: Refuse): ChosenBroker {
   const nodes = text.split(/\s*,\s*(?=wss?:)/i).map((one) => webSocketUrl(one, refuse));
   const known = Object.keys(NATS_PARAMETERS);
   const settings: Record<string, unknown> = {};
   for (const [name, value] of nodes.flatMap(({ searchParams }) => [...searchParams])) {
+    if (nearest(name, known) === undefined) continue;
     if (!known.includes(name)) refuseParameter(name, value, known, refuse);
     const [read, fix] = NATS_PARAMETERS[name] as (typeof NATS_PARAMETERS)[string];
     const setting = read(value) ?? refuse(`${name}=${value.slice(0, 20)}`, fix);
     if ((settings[name] ?? setting) !== setting) refuse(`${name} has two values`, "Remove one of them");
     settings[name] = setting;
   }
-  const urls = nodes.map(({ origin, pathname }) => (origin + pathname).replace(/\/$/, ""));
+  const urls = nodes.map((node) => withoutParameters(node, known));
   return { kind: "nats", urls, url: urls[0] as string, ...settings, login: natsLogin(env) };
+}
+
+/** The other parameters keep their exact text, which a proxy may have signed. */
+function withoutParameters({ origin, pathname, search }: URL, names: readonly string[]): string {
+  const isOther = (part: string): boolean => !names.some((name) => new URLSearchParams(part).has(name));
+  const query = search.slice(1).split("&").filter(isOther).join("&");
+  return query === "" ? (origin + pathname).replace(/\/$/, "") : `${origin}${pathname}?${query}`;
 }
 
 function webSocketUrl(text: string, refuse: Refuse): URL {

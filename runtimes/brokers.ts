@@ -107,8 +107,9 @@ export async function connectBroker(
         const { BaseNatsBroker } = await import("../adapters/nats/broker.ts");
         const { connectNats } = await import("./nats_over_websocket.ts");
         return await connectNats(spec, platform, {
-          create: (options) => new BaseNatsBroker(library, { ...options, onWarning }),
+          create: (options) => new BaseNatsBroker(library, options),
           readCredentialsFile,
+          onWarning,
         });
       } catch (error) {
         return refuseMissingPackage("nats.ws", error, platform.name);

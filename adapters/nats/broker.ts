@@ -11,7 +11,7 @@ import { JetStreamApi } from "./api.ts";
 import { natsDiagnostics } from "./diagnostics.ts";
 import { type NatsLibrary, useLibrary } from "./library.ts";
 import { NatsLink } from "./link.ts";
-import { queueNamesOf, queueOfToken } from "./names.ts";
+import { queuesAmong } from "./names.ts";
 import { type NatsBrokerOptions, type ResolvedNatsOptions, resolveNatsOptions } from "./options.ts";
 import { NatsQueue, QueueParts } from "./queue.ts";
 import { NatsQueueState } from "./queue_state.ts";
@@ -92,12 +92,7 @@ export class BaseNatsBroker implements Broker {
   async queues(requestTimeoutMs: number): Promise<readonly string[]> {
     const session = await this.#link.session("list queues", requestTimeoutMs);
     const api = new JetStreamApi(session, "list queues", requestTimeoutMs);
-    const start = queueNamesOf(this.#options.prefix, "").jobs;
-    const streams = await api.streamNames();
-    return streams
-      .filter((name) => name.startsWith(start))
-      .map((name) => queueOfToken(name.slice(start.length)))
-      .sort();
+    return queuesAmong(await api.streamNames(), this.#options.prefix);
   }
 
   diagnostics(requestTimeoutMs: number): Diagnostics {

@@ -16,6 +16,7 @@ import {
 import { type Account, readAccount } from "./account.ts";
 import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, unless } from "./api.ts";
 import { SAFE_MAX_BYTES_VERSION } from "./create_stream.ts";
+import { hiddenQueues } from "./hidden_queues.ts";
 import type { NatsLink } from "./link.ts";
 import { queueNamesOf } from "./names.ts";
 import type { ResolvedNatsOptions } from "./options.ts";
@@ -50,7 +51,8 @@ export function natsDiagnostics(
         const streams = await ownStreams(api, options.prefix);
         return [checkDurability(session, streams), checkCapacity(streams)];
       });
-      return [...ofAccount, ...ofStreams];
+      const hidden = await hiddenQueues(api, options.prefix);
+      return [...ofAccount, ...ofStreams, ...(hidden ? [warning("prefix", hidden.message, hidden.fix)] : [])];
     },
     async deleteScratch(name) {
       await forget(name);

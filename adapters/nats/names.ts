@@ -6,6 +6,8 @@
 import type { Priority } from "../../src/broker.ts";
 import { type Level, levelOf, priorityOf } from "../kit/levels.ts";
 
+export const DEFAULT_PREFIX = "EDDY";
+
 /** The names for one queue. */
 export interface QueueNames {
   /** The stream of the jobs and of the queue's state. */
@@ -39,9 +41,13 @@ export function queueNamesOf(prefix: string, name: string): QueueNames {
   };
 }
 
-/** Returns the name of the queue whose streams end in this token. */
-export function queueOfToken(token: string): string {
-  return token.replaceAll("~", ".");
+/** Returns the queues of a prefix that have one of these streams, in alphabetical order. */
+export function queuesAmong(streams: readonly string[], prefix: string): string[] {
+  const start = queueNamesOf(prefix, "").jobs;
+  return streams
+    .filter((name) => name.startsWith(start))
+    .map((name) => name.slice(start.length).replaceAll("~", "."))
+    .sort();
 }
 
 /** Returns an id as one token of a subject. */

@@ -11,6 +11,7 @@ import { checkOptions, sourcesByQueue, textLike, warnOnConsole } from "../kit/op
 import { STAND_INS, type WithStandIns } from "../kit/stand_ins.ts";
 import { nats } from "./library.ts";
 import { hasAtMostOneLogin, LOGIN_SCHEMAS, type Login, type LoginOptions, readLogin } from "./login.ts";
+import { DEFAULT_PREFIX } from "./names.ts";
 import { type SetTimer, setTimer } from "./sleep.ts";
 
 /** An existing stream and consumer that provide jobs for a queue. */
@@ -141,7 +142,7 @@ const OPTIONS = v.pipe(
   options({
     url: ADDRESSES,
     ...LOGIN_SCHEMAS,
-    prefix: v.nullish(textLike(/^[\w-]{1,60}$/, "1 to 60 characters of A-Z a-z 0-9 _ -"), "EDDY"),
+    prefix: v.nullish(textLike(/^[\w-]{1,60}$/, "1 to 60 characters of A-Z a-z 0-9 _ -"), DEFAULT_PREFIX),
     storage: v.nullish(oneOf(["file", "memory"]), "file"),
     replicas: v.nullish(whole(1, 5), 1),
     maxBytes: v.optional(whole(1024)),
@@ -193,5 +194,6 @@ function isWebSocketUrl(text: unknown): boolean {
 
 /** Returns an address in its normal form, so that two can be compared. */
 export function tidyUrl(url: string): string {
-  return new URL(url).href.replace(/\/$/, "");
+  const { href, search } = new URL(url);
+  return search === "" ? href.replace(/\/$/, "") : href;
 }

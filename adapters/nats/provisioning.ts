@@ -35,6 +35,7 @@ import {
 import type { Consumer } from "./consumers.ts";
 import { createStream, UnsafeSizeError } from "./create_stream.ts";
 import { checkWindow, DedupeWindow, MAX_WINDOW_MS, MIN_WINDOW_MS, type OpenerRole } from "./dedupe_window.ts";
+import { hiddenQueues } from "./hidden_queues.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 import { type NatsSession, SAFE_CLUSTER_VERSION } from "./session.ts";
 import { skipsJobs } from "./skipped_jobs.ts";
@@ -274,9 +275,16 @@ export class Provisioning {
     const found = await this.#find(api, wanted.name);
     if (found === undefined && !makes) this.#absent(wanted.name);
     const config = found ?? (await this.#create(api, wanted));
+    if (found === undefined && wanted.name === this.#queue.names.jobs) await this.#warnOfPrefix(api);
     const why = objection(config);
     if (why !== undefined) this.#refuse("open", `the stream ${wanted.name} ${why}`);
     return config;
+  }
+
+  async #warnOfPrefix(api: JetStreamApi): Promise<void> {
+    const { name, options, link } = this.#queue;
+    const hidden = await hiddenQueues(api, options.prefix, [name]);
+    if (hidden) link.warn(`${hidden.message}. ${hidden.fix}`);
   }
 
   async #find(api: JetStreamApi, stream: string): Promise<StreamConfig | undefined> {

@@ -1,4 +1,4 @@
-/** The parameters of a NATS address reach the adapter, or are refused. */
+/** The parameters of a NATS address reach the adapter or the server, or are refused. */
 import { afterAll, expect, test } from "bun:test";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
@@ -77,9 +77,7 @@ test("connectTimeoutMs limits the wait for a server that says nothing", async ()
 test.each([
   ["ws://a?replica=3", 'unknown parameter "replica" in the URL. Did you mean "replicas"?'],
   ["ws://a?Prefix=x,ws://b", 'unknown parameter "Prefix" in the URL. Did you mean "prefix"?'],
-  ["ws://a?token=hush", 'unknown parameter "token" in the URL. Use one of prefix, replicas, maxBytes'],
-  ["ws://a?hush", "unknown parameter in the URL. Use one of"],
-  ["ws://a?constructor=1", 'unknown parameter "constructor"'],
+  ["ws://a?key=hush&prefx=a", 'unknown parameter "prefx" in the URL. Did you mean "prefix"?'],
   ["ws://a?prefix=", "prefix=. Use 1 to 60 characters"],
   ["ws://a?prefix=a.b", "prefix=a.b. Use 1 to 60 characters"],
   ["ws://a?prefix=shop,ws://b?prefix=blog", "prefix has two values"],
@@ -104,4 +102,57 @@ test("Redis over HTTP names a mistyped parameter in the same words", () => {
   expect(() => chooseBroker("https://up.example?prefx=shop", { EDDY_BROKER_TOKEN: "token" })).toThrow(
     'unknown parameter "prefx" in the URL. Did you mean "prefix"?',
   );
+});
+
+/** Returns an app with one queue, and notes its adapter's warnings and the addresses that it dials. */
+function watchedApp(query: string, name: string) {
+  const [warnings, dialled]: [string[], string[]] = [[], []];
+  const openWebSocket = (url: string) => {
+    dialled.push(new URL(url).search);
+    return new WebSocket(url);
+  };
+  const work = queue(name).handle(() => {});
+  const spec = chooseBroker(nats.url + query, {});
+  const jobs = createJobs({
+    queues: [work],
+    broker: () => openBroker(spec, { ...bunPlatform(), openWebSocket }, (text) => warnings.push(text)),
+  });
+  return { jobs, work, warnings, dialled, [Symbol.asyncDispose]: () => jobs.close() };
+}
+
+test.each([
+  ["?key=hush%20a+b~/&index=true", "?key=hush%20a+b~/", 'parameter "key" in'],
+  ["?hush", "?hush", "parameter in"],
+  ["?hush==", "?hush==", "parameter in"],
+  ["?constructor=1", "?constructor=1", 'parameter "constructor" in'],
+])("%s is passed on as %s, with a warning", async (query, passed, warning) => {
+  await using app = watchedApp(query, "proxied");
+  await app.jobs.enqueue(app.work, 1);
+  expect(await app.jobs.drain()).toMatchObject({ acked: 1 });
+  expect(new Set(app.dialled)).toEqual(new Set([passed]));
+  expect(app.warnings).toEqual([expect.stringContaining(warning)]);
+  expect(app.warnings.join()).not.toContain("hush");
+});
+
+test("Eddy and the doctor say if a prefix may hide the jobs of a queue", async () => {
+  async function warningsOf(query: string, name: string) {
+    await using app = watchedApp(query, name);
+    await app.jobs.enqueue(app.work, 1);
+    return app.warnings;
+  }
+  async function findingsOf(prefix?: string) {
+    const broker = new NatsBroker({ url: nats.url, prefix });
+    const findings = await broker.diagnostics(30_000).inspect!().finally(() => broker.close());
+    return findings.filter(({ check }) => check === "prefix").map((one) => `${one.status}: ${one.message}`);
+  }
+  const hides = "The prefix new hides any jobs of old.orders under the default prefix EDDY";
+  expect(await warningsOf("", "old.orders")).toEqual([]);
+  expect(await findingsOf()).toEqual([]);
+  expect(await findingsOf("new")).toEqual([expect.stringContaining("old.orders")]);
+  expect(await warningsOf("?prefix=new", "unrelated")).toEqual([]);
+  expect(await findingsOf("new")).toEqual([]);
+  expect(await warningsOf("?prefix=new", "old.orders")).toEqual([expect.stringContaining(hides)]);
+  // Only the call that creates the streams pays for the check.
+  expect(await warningsOf("?prefix=new", "old.orders")).toEqual([]);
+  expect(await findingsOf("new")).toEqual([`warning: ${hides}`]);
 });
