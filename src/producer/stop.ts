@@ -4,6 +4,8 @@
  * enqueue. Full searches follow, until one has met only jobs that stand still.
  *
  * Each call does one page. The cursor carries the state, so that another invocation can go on.
+ * If the queues alone may use up an invocation's requests, the last queue's hold keeps the cursor too. So a
+ * caller that only repeats the cancel also gets to its end.
  *
  * @module
  */
@@ -11,7 +13,7 @@ import { offers } from "../broker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import type { BulkPage, RunFilter } from "../job/list/types.ts";
 import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
-import type { Hold } from "../job/paused_keys/store.ts";
+import { type Hold, readPauses } from "../job/paused_keys/store.ts";
 import { storedId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
 import { Cancellation } from "../workflow/cancellation.ts";
@@ -22,6 +24,10 @@ const MAX_SEARCHES = 10;
 const PAUSE_MS = { first: 100, most: 2_000 } as const;
 /** A change of a hold takes two requests, and may meet a conflict. Others are needed to open the queues. */
 const REQUESTS_PER_HOLD = 8;
+/** A whole stop takes up to 13 requests for an empty queue. This leaves some for jobs and for the caller. */
+const REQUESTS_PER_QUEUE = 20;
+/** How often a stop stores its cursor within the requests of one invocation. */
+const SAVES_PER_INVOCATION = 4;
 
 const PHASES = ["hold", "search", "release"] as const;
 /** Matches the end of a stop's cursor. */
@@ -54,16 +60,50 @@ export async function stopPage(
   cursor: string | undefined,
   search: SearchPage,
 ): Promise<BulkPage> {
-  const platform = targets[0]?.platform;
-  if (platform === undefined) return search(cursor, new Cancellation());
-  const stop = readCursor(cursor) ?? {
-    place: "",
-    phase: "hold",
-    id: hashOf(platform.randomId()),
-    heldUntil: Math.floor(platform.wallNow()) + HOLD_MS,
-    searched: 0,
-    needed: 2,
-  };
+  const last = targets.at(-1);
+  if (last === undefined) return search(cursor, new Cancellation());
+  const { broker, platform } = last;
+  const { requests } = platform.limits;
+  if (broker.requests === 0 || targets.length * REQUESTS_PER_QUEUE <= requests)
+    return nextPage(targets, platform, filter, readCursor(cursor) ?? newStop(platform), search);
+
+  const query = hashOf(JSON.stringify([filter, targets.map(({ queue }) => queue.name)]));
+  const stop = readCursor(cursor ?? (await storedCursor(last, query))) ?? newStop(platform);
+  const usedShares = (): number => Math.floor((broker.requests / requests) * SAVES_PER_INVOCATION);
+  const before = usedShares();
+  const page = await nextPage(targets, platform, filter, stop, search);
+  const next = readCursor(page.cursor);
+  if (next && (usedShares() > before || next.phase !== stop.phase || next.needed > stop.needed)) {
+    const progress = { query, cursor: cursorOf(next) };
+    // The caller still gets this page if no request is left.
+    await setHold(last, { of: heldBy(filter), by: next.id, until: next.heldUntil, progress }).catch(() => {});
+  }
+  return page;
+}
+
+function newStop(platform: ControlTarget["platform"]): Stop {
+  const heldUntil = Math.floor(platform.wallNow()) + HOLD_MS;
+  return { place: "", phase: "hold", id: hashOf(platform.randomId()), heldUntil, searched: 0, needed: 2 };
+}
+
+async function storedCursor({ queue, platform }: ControlTarget, query: string): Promise<string | undefined> {
+  if (!offers(queue, "records")) return undefined;
+  const { holds } = await readPauses({ queue, platform, send: (_, call) => call() });
+  return holds.findLast(({ progress, until }) => progress?.query === query && until > platform.wallNow())
+    ?.progress?.cursor;
+}
+
+function heldBy({ key, tag = "" }: RunFilter): Hold["of"] {
+  return key === undefined ? `tag ${storedId(tag)}` : `key ${storedId(key)}`;
+}
+
+async function nextPage(
+  targets: readonly ControlTarget[],
+  platform: ControlTarget["platform"],
+  filter: RunFilter,
+  stop: Stop,
+  search: SearchPage,
+): Promise<BulkPage> {
   if (stop.phase !== "search") return changeHolds(targets, platform, filter, stop);
 
   const { searched } = stop;
@@ -103,14 +143,18 @@ async function changeHolds(
   stop: Stop,
 ): Promise<BulkPage> {
   const { phase, id, heldUntil, searched, needed } = stop;
-  const of: Hold["of"] = key === undefined ? `tag ${storedId(tag ?? "")}` : `key ${storedId(key)}`;
+  const of = heldBy({ key, tag });
   const isComplete = searched >= needed && targets.every(({ queue }) => offers(queue, "records"));
   // If nothing is left to hold, the holds of interrupted calls go too.
   const hasEndedAll = isComplete && (since ?? until ?? (key && tag)) === undefined;
   const hold = { of, by: hasEndedAll ? undefined : id, until: phase === "hold" ? heldUntil : 0 };
   const from = Number(stop.place);
   const to = from + Math.ceil(platform.limits.requests / REQUESTS_PER_HOLD);
-  await Promise.all(targets.slice(from, to).map((target) => setHold(target, hold)));
+  const change = (some: readonly ControlTarget[]) => Promise.all(some.map((target) => setHold(target, hold)));
+  // The hold with the cursor has to outlast the others.
+  const lastAt = phase === "release" ? Math.min(to, targets.length - 1) : to;
+  await change(targets.slice(from, lastAt));
+  await change(targets.slice(lastAt, to));
   const none = { changed: 0, refused: [] };
   if (to < targets.length) return { ...none, cursor: cursorOf({ ...stop, place: String(to) }) };
   if (phase === "hold") return { ...none, cursor: cursorOf({ ...stop, place: "", phase: "search" }) };

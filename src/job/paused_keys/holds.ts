@@ -22,7 +22,9 @@ export const CHILDREN_HOLD_MS = 86_400_000;
 export async function setHold({ queue, platform }: ControlTarget, hold: Hold): Promise<void> {
   if (!offers(queue, "records")) return;
   await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
-    pauses.holds = [...pauses.holds.filter(({ of, by }) => of !== hold.of || by !== (hold.by ?? by)), hold];
+    const isReplaced = ({ of, by }: Hold): boolean => of === hold.of && by === (hold.by ?? by);
+    const { holds } = pauses;
+    pauses.holds = [...holds.filter((one) => !isReplaced(one)), { ...holds.find(isReplaced), ...hold }];
   });
 }
 

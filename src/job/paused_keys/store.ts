@@ -39,6 +39,8 @@ export interface Hold {
   readonly until: number;
   /** Names the caller that will release it. */
   readonly by?: string | undefined;
+  /** How far the cancel with this hash of its filter and queues has come. */
+  readonly progress?: { readonly query: string; readonly cursor: string };
 }
 
 /** Keys and ids are in their stored form. Times are Unix milliseconds. */

@@ -38,7 +38,10 @@ function world() {
   const invocation = () => {
     let requests = 0;
     Object.assign(platform.limits, { requests: 50 });
-    return producer(() => (++requests > 50 ? fail("Too many subrequests") : platform.sleep(40)));
+    const limited = intercepted(broker, () =>
+      ++requests > 50 ? fail("Too many subrequests") : platform.sleep(40),
+    );
+    return new Producer({ broker: Object.create(limited, { requests: { get: () => requests } }), platform });
   };
   const cancelOnFreePlan = async (query: RunQuery, gapMs = 0): Promise<BulkResult> => {
     let cursor: string | undefined;
@@ -404,4 +407,64 @@ test("a cancel by key takes eleven requests for each queue, and one for each job
   const counted = new Producer({ broker: intercepted(broker, () => (requests += 1)), platform });
   expect(await counted.bulk("cancel", { queue: queues, key: "ada" })).toEqual({ changed: 4, refused: [] });
   expect(requests).toBeLessThanOrEqual(4 * 12);
+});
+
+describe("a cancel that is repeated on the free plan without its cursor", () => {
+  async function filled(count: number) {
+    const one = world();
+    const ran: unknown[] = [];
+    const queues = Array.from({ length: count }, (_, n) =>
+      queue(`q${n}`).handle(({ body }) => void ran.push(body)),
+    );
+    const fill = (body: string, key = "ada") =>
+      Promise.all(queues.map((to) => one.jobs.enqueue(to, body, { key })));
+    const cancel = (more: RunQuery = {}) =>
+      one.platform.run(
+        one
+          .invocation()
+          .bulk("cancel", { queue: queues, key: "ada", ...more })
+          .catch((error) => void expect(error.message).toContain("Too many")),
+      );
+    const finish = async (more?: RunQuery) => {
+      for (let calls = 1; calls <= count + 10; calls++) {
+        const result = await cancel(more);
+        if (result) return expect(result.isIncomplete).toBeUndefined();
+      }
+      fail("The cancel makes no progress");
+    };
+    await fill("old");
+    await one.platform.pass(1);
+    return { ...one, ran, queues, fill, cancel, finish };
+  }
+
+  test.each(Array.from({ length: 16 }, (_, n) => n + 1))(
+    "ends in %i queues, and frees the key",
+    async (count) => {
+      const { ran, queues, fill, finish, work } = await filled(count);
+      await finish();
+      await fill("second");
+      await finish();
+      await fill("new");
+      await work(1_000, ...queues);
+      expect(ran).toEqual(Array(count).fill("new"));
+    },
+  );
+
+  test("does not continue a cancel with another filter", async () => {
+    const { ran, queues, cancel, finish, work } = await filled(5);
+    expect(await cancel({ until: 1 })).toBeUndefined();
+    await finish();
+    await work(1_000, ...queues);
+    expect(ran).toEqual([]);
+  });
+
+  test("begins again once the hold has ended", async () => {
+    const { platform, ran, queues, fill, cancel, finish, work } = await filled(5);
+    expect(await cancel()).toBeUndefined();
+    await platform.pass(HOLD_MS);
+    await fill("later");
+    await finish();
+    await work(1_000, ...queues);
+    expect(ran).toEqual([]);
+  });
 });

@@ -74,6 +74,14 @@ describe.each(["objects", "redis"])("%s", (store) => {
     expect((await counts("/children")).failed).toBe(0);
   });
 
+  test("repeating a cancel without its cursor finishes it", async () => {
+    await workerd.json("/few");
+    let calls = 1;
+    while (!(await workerd.json("/cancelFew"))) expect(++calls).toBeLessThanOrEqual(4);
+    console.log(`${store}: five queues in ${calls} calls`);
+    expect(await workerd.json<unknown>("/fewLeft")).toEqual([[], [], []]);
+  });
+
   test("keepDead removes failed runs, also after the queue has gone idle", async () => {
     expect(await workerd.json<unknown[]>("/fail")).toHaveLength(12);
     await until("no run is left", async () => {

@@ -39,6 +39,21 @@ const ROUTES: Record<string, (value: string) => Promise<unknown>> = {
       );
     return { ended, cursor };
   },
+  few: () =>
+    Promise.all(
+      [mails, children, parents].map((one) => jobs.enqueue(one, null, { key: "few", delay: "1d" })),
+    ),
+  cancelFew: () =>
+    jobs.bulk("cancel", { key: "few" }).then(
+      ({ isIncomplete }) => !isIncomplete,
+      () => false,
+    ),
+  fewLeft: () =>
+    Promise.all(
+      [mails, children, parents].map(
+        async (one) => (await jobs.peek(one, { state: "delayed", key: "few" })).jobs,
+      ),
+    ),
   left: async () => ({
     ...(await jobs.counts(mails)),
     ofKey: [
