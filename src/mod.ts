@@ -64,7 +64,7 @@ export {
 } from "./define/enqueue_options.ts";
 export type { FailedJob, NotUndone } from "./define/failed_job.ts";
 export type { HandlerOptionsInput, KeyLimitOptions } from "./define/handler_durations.ts";
-export type { Job, PauseKeyOptions, RetryOptions } from "./define/job.ts";
+export type { BatchJob, Job, PauseKeyOptions, RetryOptions } from "./define/job.ts";
 export type { ErrorSite, OnError } from "./define/on_error.ts";
 export {
   type Around,

@@ -189,3 +189,12 @@ export interface PauseKeyOptions {
    */
   readonly forMs?: number | undefined;
 }
+
+/** A job as the handler of `handleBatch` receives it. */
+export interface BatchJob<Body = unknown> extends Job<Body> {
+  /**
+   * Marks this job as done, even if the handler then throws, times out or is aborted. It overrides `retry` and
+   * `deadLetter`. The broker gets the ack and the job's follow-ups when the batch ends.
+   */
+  ack(): void;
+}

@@ -21,7 +21,7 @@ import type { Codec, StandardSchema } from "./body.ts";
 import type { QueueRef } from "./enqueue_options.ts";
 import { HANDLER_DURATIONS, type HandlerOptionsInput } from "./handler_durations.ts";
 import { noteHandler } from "./handler_kinds.ts";
-import type { Job } from "./job.ts";
+import type { BatchJob, Job } from "./job.ts";
 import type { HandlerOptions } from "./options.ts";
 import type { Exact, HandlerReturn, Returning, SomeResult } from "./result_type.ts";
 import type { Run } from "./run.ts";
@@ -35,9 +35,9 @@ export type Handler<Body> = (job: Job<Body>) => unknown;
 
 /**
  * Runs several jobs at once. If it returns, all are done. If it throws, all are retried. A job whose `retry`
- * or `deadLetter` was called is not affected by that.
+ * or `deadLetter` was called is not affected by that. To call `ack`, give `BatchJob<Body>` as `Item`.
  */
-export type BatchHandler<Body> = (jobs: readonly Job<Body>[]) => unknown;
+export type BatchHandler<Body, Item = Job<Body>> = (jobs: readonly Item[]) => unknown;
 
 export interface QueueOptions<Body, Input = Body> {
   /**
@@ -96,7 +96,10 @@ export interface QueueDefinition<Body = unknown, Input = Body, Result = unknown>
     options?: WorkflowOptions,
   ): HandledQueue<Input, Exact<unknown extends Result ? Returned : Result>>;
   /** Gives the queue a handler that runs several jobs at a time in each slot. */
-  handleBatch(handler: BatchHandler<Body>, options?: HandlerOptionsInput & BatchOptions): HandledQueue<Input>;
+  handleBatch(
+    handler: BatchHandler<Body, BatchJob<Body>>,
+    options?: HandlerOptionsInput & BatchOptions,
+  ): HandledQueue<Input>;
 }
 
 export interface BatchOptions {

@@ -13,7 +13,7 @@ import type { Steps } from "../compat/job_step/steps/steps.ts";
 import { type BodyFault, decodeBody, type ReadBody, readBody, toBytes, toText } from "../define/body.ts";
 import type { AppContext } from "../define/context.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
-import type { Job, PauseKeyOptions, RetryOptions } from "../define/job.ts";
+import type { BatchJob, Job, PauseKeyOptions, RetryOptions } from "../define/job.ts";
 import { DEFAULT_KEEP_DONE, type KeepDoneOptions } from "../define/options.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../define/wait_options.ts";
@@ -54,7 +54,7 @@ const SAVE_WITHIN_MS = 1_000;
 
 const NO_FOLLOW_UPS: readonly FollowUp[] = [];
 
-export class ActiveJob implements Job<unknown>, RunsWorkflows {
+export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
   readonly #delivery: Delivery;
   readonly #context: JobContext<ActiveJob>;
   readonly #attempt: number;
@@ -65,6 +65,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   readonly scope: ContextScope | undefined;
   #body: unknown;
   #decision: Outcome | undefined;
+  #isAcked = false;
   // The next seven are only made for handlers that use them.
   #abort: JobAbort | undefined;
   #spending: JobSpending | undefined;
@@ -228,7 +229,32 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     this.#decide({ kind: "dead", reason: describeThrown(reason) });
   }
 
+  ack(): void {
+    if (!this.isInBatch)
+      throw new TypeError("job.ack works only in handleBatch. Return from the handler instead");
+    if (this.#hasEnded) return;
+    this.#isAcked = true;
+    this.#decision = undefined;
+    if (this.#abort) this.#abort.hasRetry = false;
+  }
+
+  get isAcked(): boolean {
+    return this.#isAcked;
+  }
+
+  /** Reports an error that would go unnoticed, because it fails no job. */
+  reportAfterAck(error: unknown): void {
+    this.log.error(`The job is done because of job.ack, despite an error: ${describeThrown(error)}`);
+    this.#context.failed(error, {
+      kind: "job",
+      id: this.#delivery.id,
+      attempt: this.attempt,
+      isFinal: false,
+    });
+  }
+
   #decide(decision: Outcome): void {
+    if (this.#isAcked) return;
     this.#decision = decision;
     if (this.abortReason !== undefined) this.aborting.hasRetry = decision.kind === "retry";
   }
@@ -551,8 +577,9 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   async finish(ended: Outcome): Promise<void> {
     this.#isClosed = this.steps === undefined;
     await this.steps?.finish(ended, this.#decision);
-    if (ended.kind === "returned" && !this.#calls?.waits?.isSuspended)
+    if ((ended.kind === "returned" || this.#isAcked) && !this.#calls?.waits?.isSuspended)
       this.unseenFailure ??= await this.#followUps?.ofHandler.finish();
+    if (this.#isAcked && this.unseenFailure) this.reportAfterAck(this.unseenFailure.error);
   }
 
   /** Warns of saved steps and waits that the handler has passed without calling them. */

@@ -136,6 +136,7 @@ export function outcomeOf(
   const job = call.jobs[index] as ActiveJob;
   const fault = call.faults[index];
   if (fault !== undefined) return outcomeOfInvalid(job, fault, context);
+  if (job.isAcked) return ended.kind === "returned" ? ended : RETURNED;
   const { decision, abortReason, engine } = job;
   const imposed = engine?.outcome
     ? engine.outcome(ended, () => outcomeAfterAbort(call, job, ended))

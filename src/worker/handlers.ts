@@ -241,14 +241,19 @@ export class HandlerRunner implements Runner<ActiveCall> {
     }
     const cutoff = state.worker.budget && this.#chargeBudget(state.worker.budget, call, ended, now);
     const lateEnd = ended.kind === "ignored" ? new Promise<void>((end) => (call.onLateEnd = end)) : undefined;
+    if (ended.kind === "threw" && call.jobs.every((job, index) => job.isAcked || call.faults[index]))
+      call.jobs.findLast((job) => job.isAcked)?.reportAfterAck(ended.error);
     for (const [index, held] of call.held.entries()) {
+      const job = call.jobs[index] as ActiveJob;
       const own = outcomeOf(call, index, ended, this.#deps.context);
-      const outcome = cutoff ? outcomeAfterCutoff(call, index, own, cutoff, state.can.saves) : own;
+      const outcome =
+        cutoff && !job.isAcked ? outcomeAfterCutoff(call, index, own, cutoff, state.can.saves) : own;
       // A handler that ignored the worker's stop says nothing about how long a job takes.
       if (outcome.kind !== "ignored" || outcome.timeout !== undefined) state.claimSize.ran(ranMs, now);
-      if (ended.kind === "ignored")
+      if (ended.kind === "ignored" && !job.isAcked)
         events.emit({ type: "abandoned", queue: state.name, jobId: held.delivery.id });
-      const job = call.jobs[index] as ActiveJob;
+      if (held.isOver && ended.kind === "returned" && own.kind === "interrupted" && !job.decision)
+        this.lateSuccesses.unsure(held);
       if (held.isOver && (held.isCancelled || outcome.kind !== "returned" || job.isRun)) continue;
       if (held.isCancelled) {
         // A handler that still runs keeps its key's turn until the lease expires.
@@ -277,8 +282,8 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const { state } = this.#deps;
     if (ended.kind === "threw") call.jobs[0]?.spending?.noticeLimit(ended.error);
     const resource = lackedResource(call, ended);
-    // A job that finishes a step in each delivery gets to its end.
-    const isStuck = resource !== undefined && !call.jobs.some((job) => job.hasNewStep);
+    // A job that finishes a step in each delivery gets to its end. So does a batch that acks a job.
+    const isStuck = resource !== undefined && !call.jobs.some((job) => job.hasNewStep || job.isAcked);
     const wasRefused = call.jobs.some(({ refusal }) => refusal !== undefined);
     const doesNotFit = budget.ran(state, call, wasRefused, isStuck ? cutShortOf(call, resource) : undefined);
     if (resource === undefined) return undefined;

@@ -57,13 +57,21 @@ export class LateSuccesses {
       return;
     }
     if (ack === undefined) return;
-    const isAtRisk = this.#wasBlocked(job) || attemptOf(delivery) >= context.options.maxAttempts;
-    const success = { job, ack, isAtRisk, isReported: false };
+    const success = { job, ack, isAtRisk: this.#isAtRisk(job), isReported: false };
     if (this.#errands.isClosed) return this.#cannotTell(success);
     const earlier = this.#byId.get(delivery.id);
     if (earlier !== undefined) this.#cannotTell(earlier);
     this.#byId.set(delivery.id, success);
     this.#errands.after(0, () => this.#follow(success, GAPS_IN_LEASES));
+  }
+
+  /** Call if a lost job's handler has returned, but could see the abort. It may have skipped work. */
+  unsure(job: HeldJob): void {
+    if (job.isCancelled || this.#deps.context.isWorkflow || !this.#isAtRisk(job)) return;
+    this.#report(
+      job,
+      `The handler of job ${shownId(job.delivery.id)} returned after its lease was lost. That does not count, because it could see the aborted job.signal. The job may run again, or become a dead letter`,
+    );
   }
 
   /** Returns the ack of an earlier delivery of this job, if its handler has succeeded. */
@@ -147,6 +155,10 @@ export class LateSuccesses {
     if (!success.isAtRisk || success.isReported) return;
     success.isReported = true;
     this.#report(success.job, `${succeeded(success.job)}. The job may run again, or become a dead letter`);
+  }
+
+  #isAtRisk(job: HeldJob): boolean {
+    return this.#wasBlocked(job) || attemptOf(job.delivery) >= this.#deps.context.options.maxAttempts;
   }
 
   #wasBlocked({ lease }: HeldJob): boolean {

@@ -312,6 +312,36 @@ describe("a success after a lost lease", () => {
     );
   });
 
+  test.each([
+    ["is reported if its handler has used job.signal", false, ["LateSuccessError"]],
+    ["is none if its handler throws the signal's reason", true, []],
+  ])("%s", async (_, throws, names) => {
+    const scene = new Scene();
+    await scene.add();
+    const handler = work.handle(async ({ signal }) => {
+      await scene.block(VANISHED);
+      await scene.platform.sleep(100);
+      if (throws) signal.throwIfAborted();
+    }, LEASE);
+    await scene.work(handler, 60_000);
+    expect(await scene.left()).toEqual(["dead a 1"]);
+    const reports = scene.reports.filter(({ message }) => /returned after.*lease to "12s"/.test(message));
+    expect(reports.map(({ name }) => name)).toEqual(names);
+  });
+
+  test("counts after job.ack, although the handler has used job.signal", async () => {
+    const scene = new Scene();
+    await scene.add();
+    const handler = work.handleBatch(async ([job]) => {
+      job!.ack();
+      await scene.block(VANISHED);
+      await scene.platform.sleep(100);
+      job!.signal.throwIfAborted();
+    }, LEASE);
+    await scene.work(handler, 60_000);
+    expect(await scene.left()).toEqual([]);
+  });
+
   test("is reported once if the broker cannot tell", async () => {
     const scene = new Scene();
     await scene.add();

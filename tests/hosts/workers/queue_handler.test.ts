@@ -97,6 +97,13 @@ describe("the outcome of a delivered job", () => {
     expect(seen.filter(({ id }) => id === "return")).toEqual([]);
   });
 
+  test("is done after job.ack, although its batch throws", async () => {
+    expect(await deliver("batched", ["return", "throw", "dead"])).toMatchObject({
+      explicitAcks: ["return"],
+      retryMessages: [{ msgId: "throw" }, { msgId: "dead" }],
+    });
+  });
+
   test("is a retry after its timeout", async () => {
     const { retryMessages } = await deliver("jobs", ["sleep"]);
     expect(retryMessages).toEqual([{ msgId: "sleep", delaySeconds: 0 }]);

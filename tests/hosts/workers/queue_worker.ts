@@ -87,6 +87,12 @@ export const definition = defineWorker({
   queues: [
     jobs.handle(act, { maxAttempts: 3, timeoutMs: 200, concurrency: 4, backoff }),
     left.handle(act, { backoff, leaseMs: 100, settleWithinMs: 10 }),
+    queue("batched", { body }).handleBatch(
+      async (batch) => {
+        for (const job of batch) await act(job).then(() => job.ack());
+      },
+      { backoff },
+    ),
     notes.handle((job) => seen.push({ text: job.body })),
     files.handle((job) => seen.push({ bytes: [...(job.body as Uint8Array)] })),
   ],
