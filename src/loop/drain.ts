@@ -9,12 +9,13 @@
  *
  * @module
  */
+import type { BrokerQueue } from "../broker.ts";
 import { OutOfBudgetError, WorkerStoppedError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import type { DrainBudget } from "./budget/budget.ts";
 import type { LoopEvent } from "./events.ts";
 import type { Loop, StopTimes } from "./loop.ts";
-import { isLimitInDoubt } from "./polling.ts";
+import { gapMsOf, isLimitInDoubt, mayHaveKeyRate } from "./polling.ts";
 import { NEVER, type QueueState } from "./state.ts";
 
 /** A drain gives up after this many failures since its last answered claim. Renewals do not count. */
@@ -48,6 +49,7 @@ interface DrainPlan {
 export class Drain {
   /** The broker's error, if that has ended the drain. */
   failure: Error | undefined;
+  readonly #askedForKeyRates = new Set<QueueState>();
   readonly #loop: Loop;
   readonly #budget: DrainBudget;
   readonly #platform: Platform;
@@ -136,23 +138,50 @@ export class Drain {
           isOver() ||
           other.dueAt !== dueAt ||
           queues.some(isLimitInDoubt) ||
+          queues.some(this.#needsKeyRates) ||
           budget.workEndsAt !== workEndsAt,
       );
       const lateMs = Math.max(0, platform.now() - workEndsAt);
       if (isOver() || platform.now() >= budget.workEndsAt) return lateMs;
       other.advance();
       for (const queue of queues.filter(isLimitInDoubt)) void this.#checkBacklog(queue);
+      for (const queue of queues.filter(this.#needsKeyRates)) void this.#readKeyRates(queue);
     }
+  }
+
+  /** True if the drain may be waiting for the rate of a single key, and has not asked yet. */
+  readonly #needsKeyRates = (queue: QueueState): boolean =>
+    queue.foundEmpty &&
+    queue.takesJobs &&
+    queue.holdsNoLease &&
+    mayHaveKeyRate(queue) &&
+    !this.#askedForKeyRates.has(queue) &&
+    this.#budget.waitsFor(queue) &&
+    (queue.hadKeys || !this.#budget.waitsForDelay(queue.limits.leaseMs, queue.dueInMs));
+
+  /** Never rejects. Without a reply, the jobs are left to the next drain. */
+  async #readKeyRates(queue: QueueState): Promise<void> {
+    this.#askedForKeyRates.add(queue);
+    const limits = await this.#toAsk(queue)
+      ?.limitedKeys?.()
+      .catch(() => []);
+    queue.keyGapMs = Math.max(0, ...(limits ?? []).map(gapMsOf));
+    this.#loop.changed();
+  }
+
+  /** Returns the broker's queue, if the budget has room for a question. */
+  #toAsk(queue: QueueState): BrokerQueue | undefined {
+    const budget = this.#budget;
+    // The broker may need a second request to load its script.
+    if (!budget.hasRequests(budget.isRemote ? 2 + budget.reserve.requests : 0)) return undefined;
+    return this.#loop.brokerQueues.find(({ name }) => name === queue.name);
   }
 
   /** Asks the broker whether a queue that seems empty has jobs behind its rate limit. Never rejects. */
   async #checkBacklog(queue: QueueState): Promise<void> {
-    const budget = this.#budget;
     queue.hasBacklog = true;
-    // The broker may need a second request to load its script.
-    if (!budget.hasRequests(budget.isRemote ? 2 + budget.reserve.requests : 0)) return;
     try {
-      const sizes = await this.#loop.brokerQueues.find(({ name }) => name === queue.name)?.sizes?.();
+      const sizes = await this.#toAsk(queue)?.sizes?.();
       queue.hasBacklog = sizes?.ready !== 0;
     } catch {
       // Assume a backlog. A needless wait does less harm than leaving jobs behind.

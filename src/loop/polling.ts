@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { KeyLimit } from "../broker.ts";
 import { NEVER, type QueueState } from "./state.ts";
 
 /**
@@ -44,10 +45,24 @@ const LOCAL_GAP_MS = 1_000;
 const REMOTE_GAP_MS = { least: 1_000, most: 5_000 } as const;
 
 /** True if the queue's last claim probably came back empty because of a rate limit. */
-export function isRateLimited({ options, dueInMs, hasBacklog }: QueueState): boolean {
+export function isRateLimited({ options, dueInMs, hasBacklog, keyGapMs = 0 }: QueueState): boolean {
   const { rate, perKey } = options.settings.rules ?? {};
-  const keyGapMs = perKey?.rate === undefined ? 0 : perKey.rate.perMs / perKey.rate.jobs;
-  return hasBacklog !== false && dueInMs < Math.max(rate?.perMs ?? 0, keyGapMs) * RATE_SLACK;
+  return hasBacklog !== false && dueInMs < Math.max(rate?.perMs ?? 0, gapMsOf(perKey), keyGapMs) * RATE_SLACK;
+}
+
+/** Returns the time between two jobs of a key with this limit, in milliseconds. */
+export function gapMsOf({ rate }: Pick<KeyLimit, "rate"> = {}): number {
+  return rate === undefined ? 0 : rate.perMs / rate.jobs;
+}
+
+/**
+ * True if the due time may come from the rate of a single key, which only the broker knows. A drain whose jobs
+ * have no keys spends no request on that question.
+ */
+export function mayHaveKeyRate(queue: QueueState): boolean {
+  const { keyGapMs, hadKeys, hasBacklog, dueInMs } = queue;
+  const isUnknown = keyGapMs === undefined && hadKeys !== false && hasBacklog !== false;
+  return isUnknown && dueInMs > 0 && dueInMs < NEVER && !isRateLimited(queue);
 }
 
 /** True if a distant due time may come from a lease or a delayed job, and not from the rate limit. */
@@ -70,8 +85,9 @@ export function isLimitInDoubt(queue: QueueState): boolean {
  */
 export function awaitedAt(queue: QueueState, withDelayed: boolean): number {
   const { dueAt, dueInMs, retryAt, limits } = queue;
-  if (!withDelayed) return isRateLimited(queue) ? dueAt : NEVER;
-  return Math.min(retryAt, isNear(dueInMs, limits.leaseMs) || isRateLimited(queue) ? dueAt : NEVER);
+  const isLimited = isRateLimited(queue) || mayHaveKeyRate(queue);
+  if (!withDelayed) return isLimited ? dueAt : NEVER;
+  return Math.min(retryAt, isNear(dueInMs, limits.leaseMs) || isLimited ? dueAt : NEVER);
 }
 
 /** True if a job that is due in this time is worth waiting for. */

@@ -339,6 +339,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     state.dueAt = now + state.dueInMs;
     state.wasEmpty = got === 0;
     if (got > 0) state.hasBacklog = undefined;
+    if (got > 0 && state.worker.isDrain) state.hadKeys ||= deliveries.some(({ key }) => key !== undefined);
     state.worker.budget?.claimed(state, deliveries);
     // After a reply that was limited by its bytes, the broker has more jobs ready.
     const hasMore = got >= max || (got > 0 && nextDueMs === 0);

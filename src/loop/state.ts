@@ -291,6 +291,10 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   dueInMs = NEVER;
   /** Whether jobs are ready although claims bring none. Undefined if the broker was not asked. */
   hasBacklog: boolean | undefined;
+  /** Whether a job with a key has come. Undefined before the first job. */
+  hadKeys: boolean | undefined;
+  /** The longest interval among the rates of single keys. Undefined until the broker has replied. */
+  keyGapMs: number | undefined;
   /** Why the drain takes no more jobs of this queue. Undefined while it does. */
   stoppedTaking: BudgetEnd | "empty" | undefined;
   /** True if the broker refused the worker. Nothing is sent any more. */
