@@ -1,5 +1,8 @@
 // needs: redis, postgres
 import { expect, test } from "bun:test";
+import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { bunPlatform } from "../../runtimes/bun/mod.ts";
+import { drain } from "../../src/mod.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { changeLimitUnderLoad, HIGH } from "../support/limited_key_load.ts";
 import { sized } from "../support/sized.ts";
@@ -20,4 +23,23 @@ test.each(Object.entries(BROKERS))(
     }
   },
   sized(120_000, 600_000),
+);
+
+test.each(Object.entries(BROKERS))(
+  "%s: a drain without a time limit waits for a key's rate",
+  async (_, start) => {
+    const server = await start();
+    const broker = await server.connect();
+    const calls = queue("calls").handle(() => {});
+    const jobs = createJobs({ queues: [calls], broker: () => broker });
+    try {
+      await jobs.limitKey(calls, "a", { rate: { jobs: 2, per: "1s" } });
+      await jobs.enqueueMany(calls, Array(4).fill({ body: 1, key: "a" }));
+      expect(await drain(jobs.worker(), { broker, platform: bunPlatform() })).toMatchObject({ acked: 4 });
+    } finally {
+      await jobs.close();
+      await server.stop();
+    }
+  },
+  120_000,
 );

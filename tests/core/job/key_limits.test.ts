@@ -118,3 +118,39 @@ test("what cannot work is refused", async () => {
   const limiting = platform.run(new Producer({ broker, platform }).limitKey(calls, "a", { running: 1 }));
   await expect(limiting).rejects.toThrow(NotSupportedError);
 });
+
+async function limited(jobsAMinute: number) {
+  const s = new ObservedMemory();
+  const worker = createJobs({ queues: [calls.handle(() => {})], log() {} }).worker();
+  await s.producer.limitKey(calls, "a", { rate: { jobs: jobsAMinute, per: "1m" } });
+  const run = (budget = {}) =>
+    s.platform.run(drain(worker, { broker: s.broker, platform: s.platform, budget }));
+  return { s, run };
+}
+
+test.each([
+  [60, {}, 20],
+  [5, { maxTime: "50s" }, 4],
+])("a drain waits for a key's own rate of %i a minute: budget %j", async (rate, budget, acked) => {
+  const { s, run } = await limited(rate);
+  await s.producer.enqueueMany(calls, ofKey("a", 20));
+  expect(await run(budget)).toMatchObject({ acked });
+  expect(s.calls.filter((verb) => verb === "limitedKeys")).toHaveLength(1);
+});
+
+test("a drain waits for a key whose rate the last drain has used up", async () => {
+  const { s, run } = await limited(2);
+  await s.producer.enqueueMany(calls, ofKey("a", 5));
+  expect(await run({ maxJobs: 1 })).toMatchObject({ acked: 1 });
+  expect(await run()).toMatchObject({ acked: 1, left: 3 });
+});
+
+test.each([
+  ["has no key", {}, 0],
+  ["has another key", { key: "b" }, 1],
+])("a key's rate makes no drain wait for a delayed job that %s", async (_, options, questions) => {
+  const { s, run } = await limited(1);
+  for (const delay of [0, 30_000]) await s.producer.enqueue(calls, 1, { ...options, delay });
+  expect(await run()).toMatchObject({ acked: 1, stopped: "empty", ms: 0 });
+  expect(s.calls.filter((verb) => verb === "limitedKeys")).toHaveLength(questions);
+});
