@@ -5,6 +5,7 @@
  */
 import type { Capability } from "../../../src/broker.ts";
 import { Dice } from "./dice.ts";
+import { FIRST_BACKLOG_SEED, generateBacklog } from "./generate_backlogs.ts";
 import { faultPlans, tendingPlans, withEpisode } from "./generate_faults.ts";
 import { withSingleJobs } from "./generate_jobs.ts";
 import { withLimits } from "./generate_limits.ts";
@@ -25,6 +26,7 @@ const LEASES_MS = [1_000, 1_000, 1_500, 2_000, 3_000, 5_000, 10_000, 30_000] as 
 
 /** Returns the plan for a seed. */
 export function generatePlan(seed: number): Plan {
+  if (seed >= FIRST_BACKLOG_SEED) return generateBacklog(seed);
   if (seed >= FIRST_WORKLOAD_SEED) return generateWorkload(seed);
   const dice = new Dice(seed, "plan");
   // Some worlds have no faults. There the loop must keep stricter promises.

@@ -11,7 +11,7 @@ import type { Behaviour, CronPlan, JobPlan, Plan, QueuePlan, WorkerPlan } from "
 export const FIRST_WORKLOAD_SEED = 1_000_000;
 
 /** The defaults of a worker, on a machine with an exact clock. */
-const HOST = {
+export const HOST = {
   skewMs: 0,
   driftPpm: 0,
   early: 0,
@@ -22,13 +22,13 @@ const HOST = {
 
 type BrokerPlan = Pick<Plan, "lacks" | "waits" | "isSocket">;
 
-const OVER_HTTP: BrokerPlan = { lacks: ["wake"], waits: false };
-const NATS_OVER_WEBSOCKET: BrokerPlan = { lacks: ["fenced", "memo"], waits: true, isSocket: true };
-const DATABASE: BrokerPlan = { lacks: [], waits: false, isSocket: true };
+export const OVER_HTTP: BrokerPlan = { lacks: ["wake"], waits: false };
+export const NATS_OVER_WEBSOCKET: BrokerPlan = { lacks: ["fenced", "memo"], waits: true, isSocket: true };
+export const DATABASE: BrokerPlan = { lacks: [], waits: false, isSocket: true };
 
 /** Cloudflare's plans. The free plan's processor time allows 50 jobs. */
-const FREE = { maxRequests: 50, maxJobs: 50 } as const;
-const PAID = { maxRequests: 1_000, maxJobs: undefined } as const;
+export const FREE = { maxRequests: 50, maxJobs: 50 } as const;
+export const PAID = { maxRequests: 1_000, maxJobs: undefined } as const;
 
 /** A world with its queues, before a scene adds jobs and changes options. */
 type Scene = (dice: Dice, plan: Plan) => Plan;
@@ -83,23 +83,31 @@ export function generateWorkload(seed: number): Plan {
   return scene(dice, plan);
 }
 
-/** Most options are the defaults. */
+export const DEFAULT_QUEUE: Omit<QueuePlan, "name"> = {
+  leaseMs: 30_000,
+  requestTimeoutMs: 5_000,
+  concurrency: 1,
+  prefetch: "auto",
+  batchSize: 1,
+  maxAttempts: 5,
+  timeoutMs: undefined,
+  settleWithinMs: 250,
+  claimAhead: true,
+  backoffMs: 250,
+  pollMs: [50, 5_000],
+  safetyPollMs: 40_000,
+};
+
 function queuePlan(dice: Dice, name: string): QueuePlan {
   const leaseMs = dice.pick([30_000, 30_000, 30_000, 10_000, 3_000]);
   return {
+    ...DEFAULT_QUEUE,
     name,
     leaseMs,
     requestTimeoutMs: Math.min(5_000, leaseMs / 5),
     concurrency: dice.pick([1, 1, 1, 2, 5]),
     prefetch: dice.chance(0.85) ? "auto" : dice.pick([1, 8]),
-    batchSize: 1,
     maxAttempts: dice.pick([5, 5, 2]),
-    timeoutMs: undefined,
-    settleWithinMs: 250,
-    claimAhead: true,
-    backoffMs: 250,
-    pollMs: [50, 5_000],
-    safetyPollMs: 40_000,
   };
 }
 
@@ -134,7 +142,7 @@ function cronPlan(dice: Dice, queues: readonly number[]): CronPlan {
 }
 
 /** Returns jobs that come at the start, after those that were planned before them. */
-function jobs(queue: number, does: Behaviour, count: number, looks = false): JobPlan {
+export function jobs(queue: number, does: Behaviour, count: number, looks = false): JobPlan {
   return {
     atMs: 0,
     queue,

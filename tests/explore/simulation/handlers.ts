@@ -251,7 +251,7 @@ function finish(parts: readonly Part[], world: HandlerWorld, machine: Machine): 
 }
 
 function waitOf(part: Part, world: HandlerWorld, machine: Machine): Promise<unknown> | undefined {
-  const { does, before, job } = part;
+  const { does, before } = part;
   switch (does.kind) {
     case "instant":
       return undefined;
@@ -265,7 +265,7 @@ function waitOf(part: Part, world: HandlerWorld, machine: Machine): Promise<unkn
     case "steps":
       return steps(part, does, world, machine);
     case "fetches":
-      return fetches(job, does.requests, does.ms, machine);
+      return fetches(part, does.requests, does.ms, machine);
     default:
       return does.ms > 0 ? sleep(machine, does.ms) : undefined;
   }
@@ -306,8 +306,11 @@ async function steps(
   }
 }
 
-async function fetches(job: Job, requests: number, ms: number, machine: Machine): Promise<void> {
-  for (let made = 0; made < requests; made += 1) await job.fetch("https://receiver.example/");
+async function fetches({ job, record }: Part, requests: number, ms: number, machine: Machine): Promise<void> {
+  for (let made = 0; made < requests; made += 1) {
+    if (record !== undefined) record.fetches += 1;
+    await job.fetch("https://receiver.example/");
+  }
   await sleep(machine, ms);
 }
 

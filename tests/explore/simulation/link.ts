@@ -54,6 +54,8 @@ export class SimulatedLink implements Broker {
   readonly name = "simulated";
   readonly capabilities: ReadonlySet<Capability>;
   readonly options: LinkOptions;
+  /** When each request that met a fault was sent. */
+  readonly struckAt: number[] = [];
   readonly #dice: Dice;
   readonly #watches = new Map<() => void, string>();
   #sent = 0;
@@ -140,6 +142,7 @@ export class SimulatedLink implements Broker {
     const nth = this.#sent;
     const fault = this.#strikes(verb);
     const kind = fault?.kind;
+    if (fault !== undefined) this.struckAt.push(base.now());
     trace(() => `${machine.label} -> #${nth} ${verb} ${what()}${kind === undefined ? "" : ` [${kind}]`}`);
     if (kind === "throws") {
       const error = this.#dice.pick(ERRORS)();
@@ -208,6 +211,7 @@ export class SimulatedLink implements Broker {
     for (const fault of plan.faults) {
       if (now < fault.fromMs || now >= fault.toMs || !this.#concerns(fault)) continue;
       if (fault.verbs !== "all" && !fault.verbs.includes(verb)) continue;
+      if (fault.nth !== undefined && fault.nth !== this.#sent) continue;
       if (this.#dice.chance(fault.chance)) return fault;
     }
     return undefined;

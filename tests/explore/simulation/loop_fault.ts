@@ -6,13 +6,15 @@
  */
 import type { Broker } from "../../../src/broker.ts";
 import type { Tamper } from "./door.ts";
-import type { QueuePlan } from "./plan.ts";
+import type { DrainPlan, QueuePlan } from "./plan.ts";
 
 export interface LoopFault {
   /** Changes the requests of one queue of one machine. */
   readonly requests?: Tamper;
   /** Returns the options that a loop follows instead of the planned ones. */
   readonly options?: (plan: QueuePlan) => QueuePlan;
+  /** Returns the limits that a drain follows instead of the planned ones. */
+  readonly budget?: (plan: DrainPlan) => { readonly maxMs?: number; readonly maxRequests?: number };
 }
 
 export function withLoopFault(link: Broker, { requests }: LoopFault): Broker {

@@ -32,7 +32,15 @@ export interface LoopWatchOptions {
   readonly surroundings: Surroundings;
 }
 
+/** Further checks of a drain. They get the jobs of one handler call at a time. */
+export interface DrainChecks {
+  started(queue: string, records: readonly RunRecord[]): void;
+  finished(records: readonly RunRecord[]): void;
+  drainEnded(hasThrown: boolean): void;
+}
+
 export class LoopWatch {
+  readonly drainChecks: DrainChecks[] = [];
   readonly machine: Machine;
   readonly #options: LoopWatchOptions;
   readonly #queues = new Map<string, QueueWatch>();
@@ -260,6 +268,7 @@ export class LoopWatch {
     }
     queue.running.add(run);
     this.#timed.slotTaken(queue);
+    for (const checks of this.drainChecks) checks.started(queueName, [...run.values()]);
     return run;
   }
 
@@ -271,6 +280,13 @@ export class LoopWatch {
   finished(queueName: string, run: Run): void {
     const queue = this.#queue(queueName);
     if (queue.running.delete(run)) this.#timed.slotFreed(queue);
+    for (const checks of this.drainChecks) checks.finished([...run.values()]);
+  }
+
+  /** The number of jobs whose handlers the end of a budget has interrupted. */
+  get cutShort(): number {
+    const all = [...this.#queues.values()].flatMap(({ received }) => [...received.values()]);
+    return all.filter(({ run }) => run?.wasCutShort).length;
   }
 
   /** True if it was started, lost or decided. */

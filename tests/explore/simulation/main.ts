@@ -3,6 +3,7 @@ import { UsageError } from "../../../runtimes/cli/flags.ts";
 import { runScript } from "../../support/script.ts";
 import { ENGINES, type EngineName, playOn } from "./engines.ts";
 import { generatePlan } from "./generate.ts";
+import { FIRST_BACKLOG_SEED } from "./generate_backlogs.ts";
 import { FIRST_WORKLOAD_SEED } from "./generate_workloads.ts";
 import type { Plan } from "./plan.ts";
 import { type PoolOptions, playSeeds, type SeedResult } from "./pool.ts";
@@ -21,7 +22,7 @@ async function many(options: PoolOptions & { readonly engine: EngineName }): Pro
   console.log(
     `${report.played} worlds in ${seconds.toFixed(1)} s (${(report.played / seconds).toFixed(0)} a second), ` +
       `${(report.simulatedMs / 3_600_000).toFixed(1)} h of simulated time, ${report.starts} handlers started, ` +
-      `${report.requests} requests; violations: ${report.failed.length}`,
+      `${report.cutShort} cut short, ${report.requests} requests; violations: ${report.failed.length}`,
   );
   const kinds = new Map<string, number[]>();
   for (const { promised = "", seed } of report.failed)
@@ -82,7 +83,7 @@ found of the first; with --seed or --plan it replays one world and tells all tha
       unit: "",
       least: 0,
       default: 1,
-      help: `the first seed. Those from ${FIRST_WORKLOAD_SEED} on are workloads: crons, budgets and long jobs`,
+      help: `the first seed. Those from ${FIRST_WORKLOAD_SEED} on are workloads: crons, budgets and long jobs. Those from ${FIRST_BACKLOG_SEED} on are backlogs: uneven jobs, many slots and outages`,
     },
     seed: { kind: "count", unit: "", least: 0, help: "replay the world of this seed" },
     plan: { kind: "text", value: "FILE", help: "replay a plan (JSON); - for standard input" },

@@ -12,14 +12,18 @@ import { InvalidOptionError } from "../../../src/errors.ts";
 import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
 import type { WithListeners } from "../../../src/worker/listeners.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
+import { FIRST_BACKLOG_SEED } from "./generate_backlogs.ts";
 import { simulatedHandler, withCleanUps } from "./handlers.ts";
 import { SimulatedLink } from "./link.ts";
 import { withLoopFault } from "./loop_fault.ts";
 import { LoopWatch } from "./loop_watch.ts";
 import { Machine } from "./machine.ts";
 import type { QueueModel } from "./model.ts";
+import { OutageChecks } from "./outage_checks.ts";
 import type { DrainPlan, LifeEvent, QueuePlan, WorkerPlan } from "./plan.ts";
+import { StartChecks } from "./start_checks.ts";
 import { surroundingsOf } from "./surroundings.ts";
+import type { Fail } from "./violation.ts";
 import { DEDUPE_WINDOW_MS, type World } from "./world.ts";
 
 /** Timers have whole milliseconds, so a sum of waits may take this much longer. */
@@ -37,6 +41,18 @@ export interface Member {
   begin(): void;
   died(machine: Machine): void;
   end(): Promise<void>;
+}
+
+/** A drain as its checks see it. Times are on the world's clock. */
+export interface DrainView {
+  readonly label: string;
+  readonly plan: DrainPlan;
+  readonly bornAt: number;
+  /** When each request that failed was sent. */
+  readonly failedAt: readonly number[];
+  /** Returns the requests so far, to the broker and of handlers. */
+  requests(): number;
+  readonly fail: Fail;
 }
 
 /** A machine with its worker or drain. */
@@ -322,6 +338,7 @@ export class DrainMember implements Member {
     const { maxMs, maxRequests, maxJobs, signalAfterMs, crashAfterMs, freeze, thawsAfterMs = 0 } = this.#plan;
     const { base, fail, trace } = this.#world;
     this.#machine = machine;
+    if (this.#world.plan.seed >= FIRST_BACKLOG_SEED) this.#addBacklogChecks(life);
     const aborter = new AbortController();
     if (signalAfterMs !== undefined) {
       machine.setTimer(signalAfterMs, () => {
@@ -353,6 +370,7 @@ export class DrainMember implements Member {
       // A tenth is kept back, so a short budget on a slow link has no room for another round trip.
       if (maxMs >= 40 * this.#world.plan.latencyMs[1]) checkNothingHeld(this.#world, this.label, life, from);
       if (report !== undefined) this.#checkReport(report, watch, link);
+      for (const checks of watch.drainChecks) checks.drainEnded(report === undefined);
       this.#onOver();
       if (thawsAfterMs > 0) machine.freeze(thawsAfterMs);
       base.setTimer(thawsAfterMs + 200, () => machine.kill());
@@ -362,7 +380,7 @@ export class DrainMember implements Member {
       platform: machine,
       on: watch.told,
       signal: aborter.signal,
-      budget: { maxMs, maxRequests, maxJobs },
+      budget: { maxMs, maxRequests, maxJobs, ...this.#world.loopFault.budget?.(this.#plan) },
     }).then(
       (report) => {
         trace(() => `${machine.label} reports ${JSON.stringify(report)}`);
@@ -378,6 +396,19 @@ export class DrainMember implements Member {
         over(undefined);
       },
     );
+  }
+
+  #addBacklogChecks({ machine, link, watch, bornAt }: Life): void {
+    const world = this.#world;
+    const view: DrainView = {
+      label: machine.label,
+      plan: this.#plan,
+      bornAt,
+      failedAt: link.struckAt,
+      requests: () => link.requests + machine.fetches,
+      fail: (promised, what) => world.fail(promised, `${machine.label} ${what}`),
+    };
+    watch.drainChecks.push(new StartChecks(world, view), new OutageChecks(world, view));
   }
 
   #checkReport(report: DrainReport, watch: LoopWatch, link: SimulatedLink): void {

@@ -207,6 +207,8 @@ export interface FaultPlan {
   /** `"all"`, `"producer"`, `"drain0"`, `"worker0"`, … */
   readonly whose: string;
   readonly verbs: readonly LinkVerb[] | "all";
+  /** Limits the fault to the request with this number, counted from 1 on each machine. */
+  readonly nth?: number;
   /** The probability of the fault. */
   readonly chance: number;
   readonly kind: FaultKind;

@@ -14,6 +14,8 @@ export interface SeedResult {
   /** The handlers that started, and the requests of workers and drains. */
   readonly starts: number;
   readonly requests: number;
+  /** The starts that the end of a drain's budget interrupted. */
+  readonly cutShort?: number;
   readonly promised?: string;
   readonly what?: string;
 }
@@ -37,6 +39,7 @@ export interface PoolReport {
   readonly played: number;
   readonly failed: readonly SeedResult[];
   readonly starts: number;
+  readonly cutShort: number;
   readonly requests: number;
   /** The simulated time of all worlds, and the real time, in milliseconds. */
   readonly simulatedMs: number;
@@ -58,11 +61,13 @@ export async function playSeeds(options: PoolOptions): Promise<PoolReport> {
       return playShard(options, from + index, own, heard);
     }),
   );
-  const sum = (field: "starts" | "requests" | "ms") => results.reduce((total, one) => total + one[field], 0);
+  const sum = (field: "starts" | "cutShort" | "requests" | "ms") =>
+    results.reduce((total, one) => total + (one[field] ?? 0), 0);
   return {
     played: results.length,
     failed: results.filter((one) => one.promised !== undefined).sort((one, other) => one.seed - other.seed),
     starts: sum("starts"),
+    cutShort: sum("cutShort"),
     requests: sum("requests"),
     simulatedMs: sum("ms"),
     tookMs: performance.now() - startedAt,

@@ -30,6 +30,8 @@ export class RunRecord {
   readonly order: number;
   /** All jobs of the same call. */
   batch: readonly Job[] = [];
+  /** The requests that its handler has begun. */
+  fetches = 0;
   #looks = false;
   #left = false;
   #abortedAt: number | undefined;
@@ -102,10 +104,12 @@ export class RunRecord {
 
   /** True if a drain's budget ended before its handler returned. */
   get wasCutShort(): boolean {
-    return (
-      (this.outcome !== "returned" || this.seenAbort !== undefined) &&
-      this.batch.some((job) => abortOf(job) instanceof OutOfBudgetError)
-    );
+    return (this.outcome !== "returned" || this.seenAbort !== undefined) && this.lacked !== undefined;
+  }
+
+  /** The part of a drain's budget whose end has aborted it. */
+  get lacked(): OutOfBudgetError["resource"] | undefined {
+    return this.batch.map(abortOf).find((reason) => reason instanceof OutOfBudgetError)?.resource;
   }
 
   /** The reason of an abort that its handler may have caught. */

@@ -21,8 +21,16 @@ for (let seed = Number(from), left = Number(count); left > 0; seed += Number(ste
     process.stdout.write(`${JSON.stringify(await playWaits(seed))}\n`);
     continue;
   }
-  const { violation, ms, starts, requests } = await playOn(engine as EngineName, plan);
-  const line = { seed, ms, starts, requests, promised: violation?.promised, what: violation?.message };
+  const { violation, ms, starts, cutShort, requests } = await playOn(engine as EngineName, plan);
+  const line = {
+    seed,
+    ms,
+    starts,
+    cutShort,
+    requests,
+    promised: violation?.promised,
+    what: violation?.message,
+  };
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 process.exit(0);

@@ -21,6 +21,14 @@
  * | 13 | bodies arrive unchanged        | bodyChanged                                                        |
  * | 14 | no setting is ignored          | tooManyRunning, tooManyHeld, tooManyRunAtOnce, tooManyInPeriod     |
  *
+ * Backlogs (backlogs.test.ts) have these checks too:
+ *
+ * |    | promise                        | checks                                                             |
+ * | -- | ------------------------------ | ------------------------------------------------------------------ |
+ * | 11 | a drain outlasts errors        | gaveUp, attemptLost, noBackoff, droppedHandler, silentOutage       |
+ * | 12 | a drain never idles            | idling                                                             |
+ * | 15 | a drain finishes its jobs      | uncoveredStart, cutShort, noFirstJob, aloneInVain                  |
+ *
  * A simulated link has no connections and no credentials, and a plan has only valid options. So other tests
  * hold the rest: dead connections (11), secrets in errors and logs (13), and refusals at the start (14).
  */

@@ -53,6 +53,8 @@ export interface Played {
   readonly ms: number;
   readonly jobs: number;
   readonly starts: number;
+  /** The starts that the end of a budget interrupted. */
+  readonly cutShort: number;
   readonly requests: number;
   /** How often each event happened at the broker. */
   readonly tally: Readonly<Record<string, number>>;
@@ -178,6 +180,7 @@ export class World implements HandlerWorld {
       ms: this.base.now(),
       jobs: this.plan.jobs.length,
       starts: watches.reduce((sum, one) => sum + one.starts, 0),
+      cutShort: this.cutShort,
       requests: watches.reduce((sum, one) => sum + one.requests, 0),
       tally: this.#tally(),
     };
@@ -207,6 +210,10 @@ export class World implements HandlerWorld {
     let open = 0;
     for (const model of this.models.values()) open += model.open;
     return open;
+  }
+
+  get cutShort(): number {
+    return this.members.flatMap(({ watches }) => watches).reduce((sum, one) => sum + one.cutShort, 0);
   }
 
   #tally(): Record<string, number> {
