@@ -81,6 +81,8 @@ export interface Platform {
   readonly limits: PlatformLimits;
   /** Present if the platform itself limits the requests of an invocation. */
   readonly requestMeter?: RequestMeter | undefined;
+  /** @internal Returns how many of `limits.requests` the whole invocation has made, as far as that is known. */
+  readonly invocationRequests?: (() => number) | undefined;
   /** Tells parallel and nested steps apart. Without it, a follow-up belongs to the step that started last. */
   readonly asyncContext?: AsyncContext | undefined;
   /**

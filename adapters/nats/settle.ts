@@ -101,7 +101,7 @@ export class Settling {
     const settling = tracked.toSorted(byPlace).map(async ([held, verdict, at]) => {
       const { result, mustAck } = await this.#holding
         .settle(api, held, verdict)
-        .catch((error) => this.#failed(api, held, error));
+        .catch((error) => this.#failed(api, held, verdict, error));
       results[at] = result;
       if (mustAck) served.add(held);
       if (result === "lost") this.#queue.leases.settled(held, this.#queue.now(), "lost");
@@ -116,14 +116,18 @@ export class Settling {
     }
   }
 
-  /** Rethrows an error. Without room for a state stream, first dead-letters the job to free its slot. */
+  /** Rethrows an error. Without room for a state stream, first frees the job's slot in another way. */
   async #failed(
     { session, verb, timeoutMs }: JetStreamApi,
     held: HeldDelivery,
+    { kind }: Verdict | Save,
     error: unknown,
   ): Promise<never> {
-    if (error instanceof JetStreamError && error.isLimit && !this.#queue.store.exists)
-      await this.#move(session, [[held, { kind: "dead", error: error.message }]], verb, timeoutMs, "lost");
+    if (error instanceof JetStreamError && error.isLimit && !this.#queue.store.exists) {
+      // A released job can do without its note.
+      const plain: Verdict = kind === "release" ? { kind } : { kind: "dead", error: error.message };
+      await this.#move(session, [[held, plain]], verb, timeoutMs, "lost");
+    }
     throw error;
   }
 

@@ -90,7 +90,7 @@ export function createQueueHandler<Env>(
     const budget = { maxWaitMs: 0, maxJobs: Number.MAX_SAFE_INTEGER };
     try {
       const deps = { broker: jobs.broker, platform, log, on, budget };
-      const { released, stopped } = await hostedDrain(worker, deps, { mayRunAlone: false });
+      const { released, stopped } = await hostedDrain(worker, deps, { remembers: false });
       const unfinished = released + jobs.left;
       if (unfinished > 0) {
         const why = `The invocation's ${stopped === "time" ? "time was" : "requests were"} used up`;

@@ -101,11 +101,15 @@ export interface Saved extends SavedRun {
   readonly aloneFor?: readonly number[] | undefined;
   /** For how long the handler had run when a drain's time ended and it went on, in milliseconds. */
   readonly overranAfterMs?: number | undefined;
+  /** How many requests the handler had asked for when a drain had no more. */
+  readonly overranAfterRequests?: number | undefined;
   /** How often the job used half a budget or more in vain, since its last finished step. */
   readonly longRuns?: number | undefined;
   /** The job that follows when all jobs of a group are done. */
   readonly group?: SavedFollowUp;
 }
+
+export type Overrun = Pick<Saved, "overranAfterMs" | "overranAfterRequests">;
 
 /** A follow-up as JSON. Bytes are written as a string with a character for each byte. */
 interface SavedFollowUp extends Omit<FollowUp, "job"> {
@@ -216,10 +220,11 @@ export function lineStart(version: number): string {
 
 /** Returns the job's note that it outlasted a drain, with a release that removes the note. */
 export function overrunOf({ saved: text }: Delivery): JobTraits["overrun"] {
-  const saved = text?.includes('"overranAfterMs":') ? readSaved(text) : {};
-  if (!saved.overranAfterMs) return undefined;
-  const without = JSON.stringify(changeSaved(saved, { overranAfterMs: undefined }));
-  return { afterMs: saved.overranAfterMs, release: { kind: "release", saved: without } };
+  const saved = text?.includes('"overranAfter') ? readSaved(text) : {};
+  const { overranAfterMs: afterMs = 0, overranAfterRequests: afterRequests = 0 } = saved;
+  if (!afterMs && !afterRequests) return undefined;
+  const without = changeSaved(saved, { overranAfterMs: undefined, overranAfterRequests: undefined });
+  return { afterMs, afterRequests, release: { kind: "release", saved: JSON.stringify(without) } };
 }
 
 export function toSavedFollowUp({ job, ...rest }: FollowUp): SavedFollowUp {

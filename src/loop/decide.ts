@@ -151,9 +151,14 @@ function planEndForRequests(queue: QueueState, expiring?: Lease): Action {
   return queue.takesJobs ? { kind: "stopTaking", why: "requests" } : { kind: "interrupt", expiring };
 }
 
-/** True if a drain has only the requests left that it keeps for renewals and its last verdicts. */
+/** True if a drain has only the requests left that it keeps for its running jobs and its last verdicts. */
 function isShortOfRequests(queue: QueueState): boolean {
   return !queue.worker.canAfford("optional", queue);
+}
+
+/** True if another try of a failed request would take the requests of running handlers. */
+function waitsToRetry(queue: QueueState): boolean {
+  return queue.failures > 0 && queue.worker.running > 0 && isShortOfRequests(queue);
 }
 
 // --- jobs in hand ---
@@ -196,10 +201,10 @@ function stuckAt({ waiting, options, freeSlots }: QueueState): number {
 /** Starts the next jobs. If a drain's budget has no room for them, it takes no more jobs of the queue. */
 function planStart(queue: QueueState, now: number): Action | undefined {
   const jobs = startable(queue, now);
-  if (jobs?.[0] === undefined) return undefined;
-  const end = queue.worker.budget?.refusesStart(queue, jobs[0], now);
-  if (end === "later") return undefined;
-  return end === undefined ? { kind: "start", jobs } : { kind: "stopTaking", why: end };
+  if (jobs === undefined) return undefined;
+  const room = queue.worker.budget?.roomToStart(queue, jobs, now) ?? jobs.length;
+  if (typeof room === "string") return { kind: "stopTaking", why: room };
+  return room === 0 ? undefined : { kind: "start", jobs: room < jobs.length ? jobs.slice(0, room) : jobs };
 }
 
 /** Returns the jobs for the next call of a handler, or undefined if none may start now. */
@@ -239,7 +244,7 @@ function nextClaimAt(queue: QueueState, now: number): number {
   // A claim would take back the jobs of a lease that expired while the event loop was blocked.
   if (queue.leases.some((lease) => lease.isLate)) return NEVER;
   if (now < queue.pausedUntil) return queue.pausedUntil;
-  if (queue.failedClaim !== undefined) return AT_ONCE;
+  if (queue.failedClaim !== undefined) return waitsToRetry(queue) ? NEVER : AT_ONCE;
   if (queue.wasStuck && mayOvertakeVerdicts(queue)) return NEVER;
   if (worker.aloneLine.length > 0)
     return worker.aloneLine[0] === queue && worker.holdsNoLease ? AT_ONCE : NEVER;
@@ -303,9 +308,11 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
 }
 
 /** Returns when to give up a claim that got no reply. It may hold jobs that no worker knows of. */
-function abandonsAt({ worker, failedClaim, can, requests, pausedUntil }: QueueState): number {
-  const isLeft = worker.phase !== "running" && failedClaim !== undefined && requests.length === 0;
-  return isLeft && can.abandons ? pausedUntil : NEVER;
+function abandonsAt(queue: QueueState): number {
+  const isLeft = !queue.takesJobs && queue.failedClaim !== undefined && queue.requests.length === 0;
+  // Until a drain stops, its other queues wait for this claim.
+  const matters = queue.can.abandons || queue.worker.phase === "running";
+  return isLeft && matters && !waitsToRetry(queue) ? queue.pausedUntil : NEVER;
 }
 
 // --- verdicts ---
@@ -320,7 +327,8 @@ function abandonsAt({ worker, failedClaim, can, requests, pausedUntil }: QueueSt
  */
 function verdictsAt(queue: QueueState): number {
   const [oldest] = queue.verdicts;
-  if (oldest === undefined || queue.hasVerdictsInFlight || !hasSendable(queue)) return NEVER;
+  if (oldest === undefined || queue.hasVerdictsInFlight || !hasSendable(queue) || waitsToRetry(queue))
+    return NEVER;
   return Math.max(queue.pausedUntil, patientUntil(queue, oldest.since));
 }
 

@@ -3,23 +3,20 @@
  *
  * Each queue stops taking jobs by itself, in decide.ts: when it is empty and the drain holds and awaits no
  * job, or when the budget has no room for another. The drain ends once all queues have stopped and are idle.
- * It ends earlier if the time for handlers is over, its signal is aborted, or the broker keeps failing. In
- * each case, `Loop.stop` then aborts what still runs and sends the last verdicts, within the budget's
- * reserve.
+ * It ends earlier if the time for handlers is over, or its signal is aborted. If the broker keeps failing
+ * (outage.ts), it takes no more jobs, and its handlers go on while their leases last. In each case,
+ * `Loop.stop` then aborts what still runs and sends the last verdicts, within the budget's reserve.
  *
  * @module
  */
-import type { BrokerQueue } from "../broker.ts";
 import { OutOfBudgetError, WorkerStoppedError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import type { DrainBudget } from "./budget/budget.ts";
 import type { LoopEvent } from "./events.ts";
 import type { Loop, StopTimes } from "./loop.ts";
-import { gapMsOf, isLimitInDoubt, mayHaveKeyRate } from "./polling.ts";
+import { Outage } from "./outage.ts";
+import { RateChecks } from "./rate_checks.ts";
 import { NEVER, type QueueState } from "./state.ts";
-
-/** A drain gives up after this many failures since its last answered claim. Renewals do not count. */
-const MAX_FAILURES = 6;
 
 /** Work of a drain beyond its open queues, such as queues that wait for their turn. */
 interface OtherWork {
@@ -49,41 +46,43 @@ interface DrainPlan {
 export class Drain {
   /** The broker's error, if that has ended the drain. */
   failure: Error | undefined;
-  readonly #askedForKeyRates = new Set<QueueState>();
+  readonly #rates: RateChecks;
   readonly #loop: Loop;
   readonly #budget: DrainBudget;
   readonly #platform: Platform;
-  #failures = 0;
+  readonly #outage: Outage;
 
   constructor(loop: Loop, budget: DrainBudget, platform: Platform) {
     this.#loop = loop;
     this.#budget = budget;
     this.#platform = platform;
+    this.#rates = new RateChecks(loop, budget);
+    this.#outage = new Outage(loop.state.queues);
   }
 
   /** Call with the events of all queues. */
   readonly hear = (event: LoopEvent): void => {
-    if (event.type === "claimed") this.#failures = 0;
+    if (event.type === "claimed") this.#outage.answered(event.got > 0);
     if (event.type === "refused") this.failure ??= event.error;
     if (event.type !== "brokerError") return;
-    if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.hitRequestLimit(true);
+    if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.requests.hitLimit(true);
     if (event.retryInMs === undefined) return;
-    this.#failures += 1;
-    if (this.#failures >= MAX_FAILURES) this.failure ??= event.error;
+    if (this.#outage.failed(event.error, this.#platform.now())) this.failure ??= event.error;
   };
 
   /** Lets the drain last until this time, if that is later than its end. */
   extendTo(at: number): void {
     const { phase, queues } = this.#loop.state;
     if (phase !== "running") return;
-    this.#budget.extendTo(at);
+    this.#budget.time.extendTo(at);
     for (const queue of queues) if (queue.stoppedTaking === "time") queue.stoppedTaking = undefined;
   }
 
   /** Runs the loop until the drain is over. Returns true if the deadline interrupted its work. */
   async run({ times, other = NO_OTHER_WORK, signal, onAbort, onStart }: DrainPlan): Promise<boolean> {
     const [loop, budget, platform] = [this.#loop, this.#budget, this.#platform];
-    const graceMs = (): number => Math.max(0, Math.min(times.graceMs, budget.workEndsAt - platform.now()));
+    const graceMs = (): number =>
+      Math.max(0, Math.min(times.graceMs, budget.time.workEndsAt - platform.now()));
     // Stops synchronously, so that no other handler starts after one has aborted the signal.
     const beginStop = (): void => {
       onAbort?.(graceMs());
@@ -96,30 +95,40 @@ export class Drain {
       if (signal?.aborted !== true) await loop.start();
       onStart?.();
       let lateMs = await this.#untilWorkEnds(other, isOver);
-      while (!isCutOff() && platform.now() < budget.workEndsAt) {
+      while (!isCutOff() && platform.now() < budget.time.workEndsAt) {
         const until = other.staysUntil();
         if (until === undefined) break;
-        await loop.until(Math.min(until, budget.workEndsAt), () => isCutOff() || !isOver());
+        await loop.until(Math.min(until, budget.time.workEndsAt), () => isCutOff() || !isOver());
         lateMs = await this.#untilWorkEnds(other, isOver);
       }
-      const isOutOfTime = !isOver();
+      const isOutOfTime = this.failure === undefined ? !isOver() : await this.#letHandlersFinish(signal);
       // Handlers get half of the reserve to react to their signal. The other half is for the last verdicts. A
       // drain without a time limit has no reserve.
-      const abortWaitMs = budget.overAt === NEVER ? NEVER : budget.reserve.ms / 2;
+      const abortWaitMs = budget.time.overAt === NEVER ? NEVER : budget.time.reserveMs / 2;
       await loop.stop(
         isOutOfTime ? new OutOfBudgetError("time") : new WorkerStoppedError("the drain is over"),
         {
           graceMs: signal?.aborted ? graceMs() : 0,
           abortWaitMs: Math.min(times.abortWaitMs, abortWaitMs),
           settleWaitMs: times.settleWaitMs,
-          overAt: budget.overAt + lateMs,
+          overAt: budget.time.overAt + lateMs,
         },
       );
+      if (!signal?.aborted) this.failure ??= this.#outage.error;
       return isOutOfTime;
     } finally {
       signal?.removeEventListener("abort", beginStop);
-      budget.isSettled = true;
+      budget.requests.isSettled = true;
     }
+  }
+
+  /** Takes no more jobs, and waits for the handlers whose leases last. Returns true if the time ends first. */
+  async #letHandlersFinish(signal: AbortSignal | undefined): Promise<boolean> {
+    const loop = this.#loop;
+    const isDone = (): boolean => signal?.aborted === true || !loop.state.queues.some(runsLeasedJob);
+    loop.beginStop(NEVER);
+    await loop.until(this.#budget.time.workEndsAt, isDone);
+    return !isDone();
   }
 
   /**
@@ -128,68 +137,26 @@ export class Drain {
    */
   async #untilWorkEnds(other: OtherWork, isOver: () => boolean): Promise<number> {
     const [loop, budget, platform] = [this.#loop, this.#budget, this.#platform];
-    const { queues } = loop.state;
+    const rates = this.#rates;
     for (;;) {
-      const { workEndsAt } = budget;
+      const { workEndsAt } = budget.time;
       const { dueAt } = other;
       await loop.until(
         Math.min(workEndsAt, dueAt),
-        () =>
-          isOver() ||
-          other.dueAt !== dueAt ||
-          queues.some(isLimitInDoubt) ||
-          queues.some(this.#needsKeyRates) ||
-          budget.workEndsAt !== workEndsAt,
+        () => isOver() || other.dueAt !== dueAt || rates.areDue || budget.time.workEndsAt !== workEndsAt,
       );
       const lateMs = Math.max(0, platform.now() - workEndsAt);
-      if (isOver() || platform.now() >= budget.workEndsAt) return lateMs;
+      if (isOver() || platform.now() >= budget.time.workEndsAt) return lateMs;
       other.advance();
-      for (const queue of queues.filter(isLimitInDoubt)) void this.#checkBacklog(queue);
-      for (const queue of queues.filter(this.#needsKeyRates)) void this.#readKeyRates(queue);
+      rates.ask();
     }
-  }
-
-  /** True if the drain may be waiting for the rate of a single key, and has not asked yet. */
-  readonly #needsKeyRates = (queue: QueueState): boolean =>
-    queue.foundEmpty &&
-    queue.takesJobs &&
-    queue.holdsNoLease &&
-    mayHaveKeyRate(queue) &&
-    !this.#askedForKeyRates.has(queue) &&
-    this.#budget.waitsFor(queue) &&
-    (queue.hadKeys || !this.#budget.waitsForDelay(queue.limits.leaseMs, queue.dueInMs));
-
-  /** Never rejects. Without a reply, the jobs are left to the next drain. */
-  async #readKeyRates(queue: QueueState): Promise<void> {
-    this.#askedForKeyRates.add(queue);
-    const limits = await this.#toAsk(queue)
-      ?.limitedKeys?.()
-      .catch(() => []);
-    queue.keyGapMs = Math.max(0, ...(limits ?? []).map(gapMsOf));
-    this.#loop.changed();
-  }
-
-  /** Returns the broker's queue, if the budget has room for a question. */
-  #toAsk(queue: QueueState): BrokerQueue | undefined {
-    const budget = this.#budget;
-    // The broker may need a second request to load its script.
-    if (!budget.hasRequests(budget.isRemote ? 2 + budget.reserve.requests : 0)) return undefined;
-    return this.#loop.brokerQueues.find(({ name }) => name === queue.name);
-  }
-
-  /** Asks the broker whether a queue that seems empty has jobs behind its rate limit. Never rejects. */
-  async #checkBacklog(queue: QueueState): Promise<void> {
-    queue.hasBacklog = true;
-    try {
-      const sizes = await this.#toAsk(queue)?.sizes?.();
-      queue.hasBacklog = sizes?.ready !== 0;
-    } catch {
-      // Assume a backlog. A needless wait does less harm than leaving jobs behind.
-    }
-    this.#loop.changed();
   }
 }
 
 function isDrained(queue: QueueState): boolean {
-  return queue.stoppedTaking !== undefined && queue.isIdle;
+  return queue.stoppedTaking !== undefined && queue.holdsNoLease;
+}
+
+function runsLeasedJob({ calls }: QueueState): boolean {
+  return calls.find(({ held }) => held.some(({ isOver }) => !isOver)) !== undefined;
 }

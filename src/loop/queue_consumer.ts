@@ -122,9 +122,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
         this.#endClaimWait = undefined;
         break;
       case "abandon":
-        // If the budget has no request left to abandon the lease, it expires instead.
-        if (!state.worker.canAfford("verdicts", state)) state.unansweredClaim = undefined;
-        else this.#send({ abandon: action.leaseId }, now);
+        this.#abandon(action.leaseId, now);
         break;
       case "leaveAloneLine":
         leaveAloneLine(state);
@@ -196,6 +194,15 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     if (claim !== undefined) this.#send({ claim }, now);
   }
 
+  /** Gives up the lease of a claim that got no reply. If that is not possible, the lease expires. */
+  #abandon(leaseId: string, now: number): void {
+    const { state } = this;
+    if (state.can.abandons && state.worker.canAfford("verdicts", state))
+      return this.#send({ abandon: leaseId }, now);
+    state.unansweredClaim = undefined;
+    this.#deps.changed(now);
+  }
+
   /** Gives a new claim its lease id. A repeated claim keeps the id that it has. */
   #identified(claim: PlannedClaim): Claim {
     return "leaseId" in claim ? claim : { ...claim, leaseId: this.#leaseIds.next() };
@@ -237,7 +244,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
         this.#pollTargets(save.verdict, request);
       } else if (job.canSave) this.#saveWasLost(job);
     }
-    if (verdicts.length + saves.length > 0 || claim !== undefined) state.failures = 0;
+    if (request.verb !== "renew") state.failures = 0;
     for (const [index, entry] of verdicts.entries()) {
       const { job } = entry;
       const result = reply.settled[saves.length + index];
@@ -382,7 +389,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     let retryInMs: number | undefined;
     if (verb !== "renew") {
       state.failures += 1;
-      retryInMs = this.#pauseMs();
+      retryInMs = Math.max(this.#pauseMs(), Math.floor(state.worker.budget?.leastPauseMs(state, now) ?? 0));
       state.pausedUntil = now + retryInMs;
     }
     emit({ type: "brokerError", queue: state.name, verb, error, retryInMs });
@@ -491,7 +498,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   /** Shortens the pause after failed requests, because a stop has little time. */
   hurry(): void {
     const { state } = this;
-    state.failures = 0;
+    state.failures = Math.min(state.failures, 1);
     state.pausedUntil = Math.min(state.pausedUntil, this.#deps.platform.now() + this.#pauseMs());
   }
 

@@ -42,8 +42,10 @@ export interface JobTraits {
   readonly isUpkeep: boolean;
   /** True if it may kill the worker, so that it has to run alone. See last_chances.ts. */
   readonly isLastChance: boolean;
-  /** Set if it was too long for the rest of an earlier drain. `release` makes the broker forget that. */
-  readonly overrun: { readonly afterMs: number; readonly release: Verdict } | undefined;
+  /** Set if it did not fit into the rest of an earlier drain. `release` makes the broker forget that. */
+  readonly overrun:
+    | { readonly afterMs: number; readonly afterRequests: number; readonly release: Verdict }
+    | undefined;
 }
 
 export const ORDINARY_JOB: JobTraits = { isUpkeep: false, isLastChance: false, overrun: undefined };

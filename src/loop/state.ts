@@ -32,7 +32,8 @@ export const AT_ONCE = Number.NEGATIVE_INFINITY;
 /**
  * The uses of a drain's requests. Each has to leave enough for those below it.
  *
- * - `claim`, and `optional`: anything that can wait or be left out.
+ * - `optional`: anything that can wait or be left out. It also leaves what running handlers may need.
+ * - `claim`: a claim that is sent again, or a job's read of another queue.
  * - `work`: a running job cannot go on without it.
  * - `renewal`: keeps the leases of running jobs.
  * - `verdicts`: the last ones of the drain.
@@ -43,12 +44,14 @@ export type RequestKind = "claim" | "optional" | "work" | "renewal" | "verdicts"
 export interface Budget {
   /** Returns how many of the `wanted` jobs a claim may ask for: 0 if it has to wait, or what is used up. */
   roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd;
-  /** Returns what is used up if a job in hand may not start any more, or `"later"` if it may not yet. */
-  refusesStart(queue: QueueState, job: HeldJob, now: number): BudgetEnd | "later" | undefined;
+  /** Returns how many of these jobs may start in one call: 0 if they have to wait, or what is used up. */
+  roomToStart(queue: QueueState, jobs: readonly HeldJob[], now: number): number | BudgetEnd;
   /** True if requests are left for this. */
   affords(request: RequestKind, queue: QueueState): boolean;
   /** True if the leases of a queue have to be renewed late, to save requests. */
   renewsLate(queue: QueueState, now: number): boolean;
+  /** Returns the shortest pause after a failed request, in milliseconds. */
+  leastPauseMs(queue: QueueState, now: number): number;
   /** Returns when to poll a queue that was found empty, while the drain goes on for other jobs. */
   nextPollAt(queue: QueueState, emptyPolls: number, now: number): number;
   /** True if the drain goes on for a job of this queue that is not due yet. */
@@ -76,6 +79,8 @@ export interface CutShort {
   readonly hadOptionalRequests: boolean;
   /** Stores that its jobs used much of a budget in vain. Returns how often they all have. */
   countLongCall(): number;
+  /** Stores with its first job how many requests were too few. */
+  noteRequests(): void;
 }
 
 /** The runner's own work on a queue, beside its jobs. A drain does not end while that is busy. */

@@ -8,7 +8,7 @@
  */
 
 import { BrokerError } from "../errors.ts";
-import { NOTHING_SPENT } from "../loop/budget/budget.ts";
+import { NOTHING_SPENT } from "../loop/budget/planning.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
 import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../worker/drain/drain.ts";

@@ -550,7 +550,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
 
   /** The shortest time between two requests for onlookers, in milliseconds. 0 if requests are free. */
   get #affordedMs(): number {
-    const used = this.#context.budget?.usedShare ?? 0;
+    const used = this.#context.budget?.requests.usedShare ?? 0;
     return used === 0 ? 0 : this.stored.hadLongRun ? Infinity : saveWithinMs(used);
   }
 

@@ -184,7 +184,7 @@ function outcomeOfInvalid(
   const passedProducer = code === "mismatch" && CHECKED_HEADER in job.delivery.headers;
   if (!passedProducer || ageMs >= DEPLOY_MS) return { kind: "dead", reason };
   const delayMs = Math.ceil(
-    Math.min(MAX_DELAY_MS, Math.max(LEAST_DELAY_MS, ageMs / 2, budget?.unawaitedDelayMs ?? 0)),
+    Math.min(MAX_DELAY_MS, Math.max(LEAST_DELAY_MS, ageMs / 2, budget?.waiting.unawaitedDelayMs ?? 0)),
   );
   const message = `${reason}. ${OTHER_SCHEMA}`;
   const retry = {

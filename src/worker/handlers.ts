@@ -68,6 +68,8 @@ export interface HandlerRunnerDeps {
   readonly events: QueueEvents;
   /** Undefined in a long-lived worker. */
   readonly budget: DrainBudget | undefined;
+  /** Called when the budget has ended in the middle of a handler's work. */
+  readonly onCutShort?: ((queue: string, lacked: Resource) => void) | undefined;
   /** See `Loop.changed`. */
   readonly changed: (now?: number) => void;
 }
@@ -287,10 +289,12 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const wasRefused = call.jobs.some(({ refusal }) => refusal !== undefined);
     const doesNotFit = budget.ran(state, call, wasRefused, isStuck ? cutShortOf(call, resource) : undefined);
     if (resource === undefined) return undefined;
+    if (call.hasStarted && !call.jobs[0]?.spending?.isBetweenSteps)
+      this.#deps.onCutShort?.(state.name, resource);
     state.stoppedTaking = resource;
     leaveAloneLine(state);
     if (isStuck && ended.kind === "ignored" && call.jobs.length === 1)
-      call.jobs[0]?.stored.setOverran(now - call.startedAt);
+      call.jobs[0]?.stored.setOverran({ overranAfterMs: Math.ceil(now - call.startedAt) });
     return { resource, doesNotFit };
   }
 
@@ -420,12 +424,14 @@ function mayBeRefused({ kind, seen }: Verdict): boolean {
   return seen !== undefined && (kind === "ack" || kind === "dead");
 }
 
-function cutShortOf({ jobs }: ActiveCall, lacked: Resource): CutShort {
+function cutShortOf({ jobs, requests }: ActiveCall, lacked: Resource): CutShort {
   return {
     lacked,
     // After a long call, a job spends no requests on text and progress.
     hadOptionalRequests: jobs.some(({ hasLiveSaves }) => hasLiveSaves),
     countLongCall: () => Math.min(...jobs.map(({ stored }) => stored.addLongRun())),
+    noteRequests: () =>
+      jobs[0]?.stored.setOverran({ overranAfterRequests: Math.ceil((requests + 1) / jobs.length) }),
   };
 }
 

@@ -167,9 +167,15 @@ export class HistoryRecorder {
     const at = Math.round(platform.wallNow() - (now - this.#workedAt));
     const { budget } = this.#deps;
     if (budget === undefined) return [writer, number, at, compact(added)];
-    const requests = budget.requests + (budget.isRemote ? 1 : 0);
+    const requests = budget.requests.used + (budget.isRemote ? 1 : 0);
     const counts = compact(DRAIN_COUNTS.map((name) => all[name]));
-    return [writer, number, at, compact(added), [stopped, Math.floor(budget.elapsedMs), requests, counts]];
+    return [
+      writer,
+      number,
+      at,
+      compact(added),
+      [stopped, Math.floor(budget.time.elapsedMs), requests, counts],
+    ];
   }
 
   /** Returns the counters as they will be if the requests in flight succeed. */

@@ -103,7 +103,7 @@ export class KeyGate {
 
   /** Puts a job back until its cancel comes. A drain must not spend its requests on waiting for that. */
   #untilSignal({ signals = [] }: Delivery): Verdict {
-    const delayMs = Math.max(HELD_DELAY_MS, this.#deps.context.budget?.unawaitedDelayMs ?? 0);
+    const delayMs = Math.max(HELD_DELAY_MS, this.#deps.context.budget?.waiting.unawaitedDelayMs ?? 0);
     const wait = { names: [ANY_SIGNAL], seen: signals.length, children: [], keepsChildren: true };
     return { kind: "retry", delayMs, isFree: true, wait };
   }

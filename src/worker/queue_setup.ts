@@ -20,6 +20,7 @@ import { Execution } from "../workflow/execution.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { Events, QueueEvents } from "./events.ts";
 import type { HandOver } from "./hand_over.ts";
+import type { HandlerRunnerDeps } from "./handlers.ts";
 import type { QueueRunner } from "./queue_runner.ts";
 import { RecordKeeper } from "./record_keeper.ts";
 import type { WorkWatch } from "./work_watch.ts";
@@ -49,6 +50,9 @@ export interface WorkerLoopDeps {
   /** Begins the ids of leases. */
   readonly leasePrefix?: string;
   readonly budget?: DrainBudget | undefined;
+  readonly onCutShort?: HandlerRunnerDeps["onCutShort"];
+  /** Repeats the opening of a queue after a failure. Default: one try. */
+  readonly retryOpening?: <T>(open: () => Promise<T>) => Promise<T>;
   /** Returns the broker through which a job of the queue `source` reads other queues. Default `broker`. */
   readonly readerFor?: ((source: string) => Broker) | undefined;
 }
@@ -67,9 +71,9 @@ export async function openQueue(
   const queue = broker.queue(handler.queue.name, settings);
   // Opening may take several requests.
   const timeoutMs = settings.requestTimeoutMs * 4;
-  const leftMs = Math.max(0, budget?.openWithinMs ?? NEVER);
+  const leftMs = Math.max(0, budget?.time.leftMs ?? NEVER);
   const outOfTime = (): Error => {
-    const had = `had the last ${Math.round(leftMs)} of ${Math.round(budget?.elapsedMs ?? 0)} ms`;
+    const had = `had the last ${Math.round(leftMs)} of ${Math.round(budget?.time.elapsedMs ?? 0)} ms`;
     const message = `The drain's time ran out before queue ${queue.name} was open. The ${broker.name} broker ${had}`;
     return new BrokerError(broker.name, "open", message);
   };
@@ -109,7 +113,7 @@ function scheduleContextOf({ budget, ...deps }: WorkerLoopDeps): ScheduleContext
       get isRemote() {
         return budget.isRemote;
       },
-      reserveForSchedules: (requests, canWait) => budget.reserveForUpkeep(requests, canWait),
+      reserveForSchedules: (requests, canWait) => budget.requests.reserveForUpkeep(requests, canWait),
     },
   };
 }
@@ -125,7 +129,7 @@ export function contextOf(
   changed: () => void,
 ): JobContext<ActiveJob> {
   const { broker, platform, log, queues, budget } = deps;
-  const endsAt = () => budget?.workEndsAtWall() ?? NEVER;
+  const endsAt = () => budget?.time.workEndsAtWall ?? NEVER;
   const { timeoutMs = NEVER, settings } = options;
   const hasLimits = (settings.rules?.rate ?? settings.rules?.running) !== undefined;
   const opened = new Map([[queue.name, queue]]);

@@ -70,7 +70,7 @@ export class ScheduleLink implements ScheduleHost {
 
   inTurn<T>(work: () => Promise<T>): Promise<T> {
     const { budget } = this.#deps;
-    return budget?.isRemote ? budget.upkeepTurns.run(work, undefined, false) : work();
+    return budget?.isRemote ? budget.requests.upkeepTurns.run(work, undefined, false) : work();
   }
 
   goesFirst(requests: number): boolean {
@@ -107,7 +107,7 @@ export class ScheduleLink implements ScheduleHost {
       // handlers. Runs also need requests for their list, after those for one more lookup.
       const unplanned = budget.unplannedRequests;
       const fitting = Math.min(unplanned / 2, isWorkflow ? unplanned - REQUESTS_PER_RUN - 2 : Infinity);
-      return Math.max(budget.hasRequests(4 * FEW) ? FEW : 1, Math.floor(fitting));
+      return Math.max(budget.requests.has(4 * FEW) ? FEW : 1, Math.floor(fitting));
     };
     const trustsPeek = budget?.isRemote === true && queue.peeksSignals === true;
     const losses = new Losses({ queue, send, trustsPeek, openToRead, report: this.dropped });

@@ -42,7 +42,10 @@ export class WorkerLoop extends Loop implements RunningJobs {
    * @throws whatever opening or checking throws.
    */
   async open(queues: readonly WorkerQueue[], known?: BrokerQueue): Promise<void> {
-    const all = await Promise.all(queues.map((queue) => prepareQueue(this.#deps, queue, known)));
+    const { retryOpening = (open) => open() } = this.#deps;
+    const all = await Promise.all(
+      queues.map((queue) => retryOpening(() => prepareQueue(this.#deps, queue, known))),
+    );
     for (const [index, opened] of all.entries()) this.#add(queues[index] as WorkerQueue, opened);
   }
 
@@ -104,7 +107,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
     state: QueueState<ActiveCall>,
     events: QueueEvents,
   ): QueueRunner {
-    const { platform, around, budget } = this.#deps;
+    const { platform, around, budget, onCutShort } = this.#deps;
     const { changed } = this;
     const runner: QueueRunner = new QueueRunner({
       platform,
@@ -117,6 +120,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
       context: contextOf(this.#deps, workerQueue, queue, state, events, () => runner, changed),
       events,
       budget,
+      onCutShort,
       recorder: this.#newRecorder(queue, state, events),
       changed,
     });

@@ -7,7 +7,7 @@ import { type Delivery, type JobState, supports, type Verdict } from "../broker.
 import { byteLength } from "../define/body.ts";
 import type { Ending, PendingSave, RunJob, Work } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
-import { lineStart, readSaved } from "../job/saved.ts";
+import { lineStart, type Overrun, readSaved } from "../job/saved.ts";
 import type { Status } from "../job/status.ts";
 import { runOf } from "./journal/details.ts";
 import { mayLag, RUNNING_AFTER_MS, relisted } from "./list/commits.ts";
@@ -222,9 +222,10 @@ export class RunStore implements Work {
 
   /** Call when an attempt has ended by itself. */
   madeProgress(): void {
-    const { longRuns, overranAfterMs } = this.text.fields;
+    const { longRuns, overranAfterMs, overranAfterRequests } = this.text.fields;
     this.#hasNewStep = true;
-    if (longRuns || overranAfterMs) this.text.set({ longRuns: 0, overranAfterMs: 0 });
+    if (longRuns || overranAfterMs || overranAfterRequests)
+      this.text.set({ longRuns: 0, overranAfterMs: 0, overranAfterRequests: 0 });
   }
 
   get hadLongRun(): boolean {
@@ -237,7 +238,7 @@ export class RunStore implements Work {
     return longRuns;
   }
 
-  setOverran(ms: number): void {
-    this.text.set({ overranAfterMs: Math.ceil(ms) });
+  setOverran(overrun: Overrun): void {
+    this.text.set(overrun);
   }
 }

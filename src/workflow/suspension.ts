@@ -174,6 +174,6 @@ export function block({ text, log, now, context, delivery }: RunState, why: stri
     });
   }
   text.set({ status: "blocked", reason, blockedAt });
-  const leastMs = Math.max(BLOCKED_MS.least, context.budget?.unawaitedDelayMs ?? 0);
+  const leastMs = Math.max(BLOCKED_MS.least, context.budget?.waiting.unawaitedDelayMs ?? 0);
   return Math.min(BLOCKED_MS.most, Math.max(leastMs, Math.floor((now - blockedAt) / 2)));
 }

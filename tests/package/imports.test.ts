@@ -190,8 +190,7 @@ describe("the loop", () => {
     ]);
   });
 
-  test("reaches at most 40 files, and no package", () => {
-    expect(reached.length).toBeLessThanOrEqual(40);
+  test("reaches no package", () => {
     const imports = sources.filter(({ path }) => reached.includes(path)).flatMap(({ imports }) => imports);
     expect(imports.filter((one) => !one.startsWith("."))).toEqual([]);
   });

@@ -9,6 +9,7 @@ import type { Delivery, Verdict } from "../../broker.ts";
 import type { Run, Step } from "../../define/run.ts";
 import type { PendingSave } from "../../loop/records.ts";
 import type { JobHeaders } from "../enqueue/headers.ts";
+import type { Overrun } from "../saved.ts";
 import type { UnsavedText } from "../streams/live.ts";
 import type { ContextScope } from "./app_context.ts";
 import type { JobSpending } from "./job_budget.ts";
@@ -32,8 +33,8 @@ export interface Work {
   confirm(save: PendingSave, hasUnseenSignals?: boolean): void;
   /** Counts a delivery that used half a drain's budget or more in vain. Returns how many there were. */
   addLongRun(): number;
-  /** Notes that the drain's time ended after the handler had run for this long, and the handler went on. */
-  setOverran(ms: number): void;
+  /** Notes how much of a drain's time or requests was too little for the handler. */
+  setOverran(overrun: Overrun): void;
 }
 
 export interface Ending {

@@ -4,33 +4,17 @@
  * @module
  */
 import { OutOfBudgetError } from "../../errors.ts";
+import type { DrainBudget } from "../../loop/budget/budget.ts";
 import type { Resource } from "../../loop/budget/planning.ts";
 import type { FetchInterceptor, Platform } from "../../platform.ts";
-import { outsideHandlers, type Semaphore } from "../../util/async.ts";
+import { outsideHandlers } from "../../util/async.ts";
 
 interface StepCost {
   readonly ms: number;
   readonly requests: number;
 }
 
-export interface JobBudget {
-  readonly connections: Semaphore;
-  /** The share of the requests that is used. 0 if requests to the broker are free. */
-  readonly usedShare: number;
-  /** The least delay for a job that only a person can help, so that the drain does not wait for it. */
-  readonly unawaitedDelayMs: number;
-  /** Returns a promise if a handler's request has to wait until the host has renewed its limits. */
-  untilFetchFits(): Promise<void> | undefined;
-  /** Counts a request of a handler, unless the broker does. Returns false if there is none left for it. */
-  takeFetch(isToBroker: boolean): boolean;
-  /** Counts a request that the runtime made to follow a redirect. */
-  countRedirect(): void;
-  /** Call when the platform has refused a handler's request. */
-  hitRequestLimit(): void;
-  countStep(): void;
-  /** Returns what would run out during a step. */
-  refusesStep(cost: StepCost): Resource | undefined;
-}
+export type JobBudget = Pick<DrainBudget, "requests" | "waiting" | "countStep" | "refusesStep">;
 
 interface SpendingJob {
   abort(reason: Error): void;
@@ -45,6 +29,8 @@ export class JobSpending {
   inFlight = 0;
   /** Set if a request or a step was refused. The handler may have caught the error. */
   refusal: OutOfBudgetError | undefined;
+  /** True if a step was refused before it began, so that no work was cut short. */
+  isBetweenSteps = false;
   readonly #budget: JobBudget;
   readonly #platform: Platform;
   readonly #job: SpendingJob;
@@ -61,13 +47,13 @@ export class JobSpending {
 
   /** @throws {OutOfBudgetError} if no request is left. */
   countRequest(isToBroker: boolean): void {
-    if (!this.#budget.takeFetch(isToBroker)) throw this.#refuse("requests");
+    if (!this.#budget.requests.takeFetch(isToBroker)) throw this.#refuse("requests");
     this.requests += 1;
   }
 
   /** Sends a request as soon as a connection is free. */
   readonly request: FetchInterceptor = async (send, input, init) => {
-    const { connections } = this.#budget;
+    const { connections } = this.#budget.requests;
     const signal = init?.signal ?? (input instanceof Request ? input.signal : undefined);
     // The handler may change its URL, headers or body while the request waits.
     let request: Parameters<typeof send> = [input, init];
@@ -89,7 +75,11 @@ export class JobSpending {
   };
 
   async #send(send: () => Promise<Response>, beforeWait: () => void): Promise<Response> {
-    for (let wait = this.#budget.untilFetchFits(); wait; wait = this.#budget.untilFetchFits()) {
+    for (
+      let wait = this.#budget.requests.untilFetchFits();
+      wait;
+      wait = this.#budget.requests.untilFetchFits()
+    ) {
       beforeWait();
       await wait;
     }
@@ -98,7 +88,7 @@ export class JobSpending {
       const response = await outsideHandlers(this.#platform, send);
       this.#hadResponse = true;
       if (response.redirected) {
-        this.#budget.countRedirect();
+        this.#budget.requests.countRedirect();
         this.requests += 1;
       }
       return response;
@@ -110,7 +100,7 @@ export class JobSpending {
   /** If an error is the platform's refusal of a request, aborts the job and returns the reason. */
   noticeLimit(error: unknown): OutOfBudgetError | undefined {
     if (!this.#platform.requestMeter?.isLimitError(error)) return undefined;
-    this.#budget.hitRequestLimit();
+    this.#budget.requests.hitLimit();
     return this.#refuse("requests");
   }
 
@@ -119,7 +109,10 @@ export class JobSpending {
     // An abort would waste the work of other steps that are running.
     const lacking =
       this.#runningSteps === 0 && this.#largestStep && this.#budget.refusesStep(this.#largestStep);
-    if (lacking) throw this.#refuse(lacking);
+    if (lacking) {
+      this.isBetweenSteps ||= this.refusal === undefined;
+      throw this.#refuse(lacking);
+    }
     this.#budget.countStep();
     const startedAt = this.#platform.now();
     const requestsBefore = this.requests;

@@ -6,7 +6,7 @@
 
 import { jsonOf } from "../../define/json.ts";
 import { type JobFailure, TooLargeError } from "../../errors.ts";
-import type { Chunk, JobNote, Saved, StepRecord } from "../saved.ts";
+import type { Chunk, JobNote, Overrun, Saved, StepRecord } from "../saved.ts";
 import type { Output } from "../streams/output.ts";
 import type { Work } from "./engine.ts";
 import type { JobSize } from "./job_size.ts";
@@ -205,12 +205,13 @@ export class SavedWork implements Work {
   markProgress(): void {
     if (this.hasNewStep) return;
     this.hasNewStep = true;
-    const { freeAttempts, longRuns, overranAfterMs } = this.#saved;
+    const { freeAttempts, longRuns, overranAfterMs, overranAfterRequests } = this.#saved;
     // An appended line cannot remove a field, so these become 0.
     this.#add({
       freeAttempts: this.#freeIfKilled ?? freeAttempts,
       longRuns: longRuns && 0,
       overranAfterMs: overranAfterMs && 0,
+      overranAfterRequests: overranAfterRequests && 0,
     });
   }
 
@@ -298,9 +299,8 @@ export class SavedWork implements Work {
     if (count !== (this.#saved.freeAttempts ?? 0)) this.#add({ freeAttempts: count });
   }
 
-  /** The drain's time ended after the handler had run for this long, and the handler went on. */
-  setOverran(ms: number): void {
-    this.#add({ overranAfterMs: Math.ceil(ms) });
+  setOverran(overrun: Overrun): void {
+    this.#add(overrun);
   }
 
   /** Counts a run that used half a budget or more in vain. Returns how many there were. */

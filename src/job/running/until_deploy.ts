@@ -8,7 +8,7 @@ const verdicts = new WeakSet<Verdict>();
 
 /** Returns the verdict for a job that only a worker with other code can run. It costs no attempt. */
 export function untilDeploy({ budget }: Pick<JobContext, "budget">, error?: string): Verdict {
-  const delayMs = Math.max(AGAIN_MS, budget?.unawaitedDelayMs ?? 0);
+  const delayMs = Math.max(AGAIN_MS, budget?.waiting.unawaitedDelayMs ?? 0);
   const verdict: Verdict = { kind: "retry", delayMs, isFree: true, ...(error !== undefined && { error }) };
   verdicts.add(verdict);
   return verdict;

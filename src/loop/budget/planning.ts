@@ -18,8 +18,37 @@ export interface BudgetLimits {
   /** Requests of the broker and of handlers together. */
   readonly maxRequests: number;
   readonly maxJobs: number;
+}
+
+export interface DrainLimits extends BudgetLimits {
+  /** The drain waits only for jobs that are due within this time of its start, in milliseconds. */
+  readonly maxWaitMs: number;
+  /** True if it waits for retries and delayed jobs, and not only for rate limits. */
+  readonly waitsForDelayed: boolean;
+  /** The processor time for jobs and their steps together, and that of one job, in milliseconds. */
+  readonly maxCpuMs: number;
+  readonly cpuMsPerJob: number;
+  /** The hidden requests of one job, if they are declared. See job_costs.ts. */
+  readonly requestsPerJob?: number | undefined;
+  /** The requests that the invocation needs after the drain. */
+  readonly requestsAfter?: number;
   /** True after a response, where other drains may have a larger budget. */
   readonly isBackground?: boolean;
+}
+
+/** The part of a budget that the drains of other partitions have used. */
+export interface Spent {
+  readonly ms: number;
+  readonly requests: number;
+  readonly jobs: number;
+}
+
+export const NOTHING_SPENT: Spent = { ms: 0, requests: 0, jobs: 0 };
+
+/** The time or the requests to plan for a handler call: for its first job, and for each further one. */
+export interface CallCost {
+  readonly first: number;
+  readonly further: number;
 }
 
 /** The reserve that is needed to settle or release everything that was claimed. */
@@ -88,23 +117,18 @@ export function requestTime(slowestMs: number | undefined, openedInMs: number, i
   return Math.max(LEAST_REQUEST_MS, slowestMs ?? (isRemote ? openedInMs : openedInMs * OPENING_SHARE));
 }
 
-/**
- * Returns what to keep back: time for the last verdicts, and two requests for each queue with jobs in hand,
- * since the broker may have forgotten its script. A renewal may take the second of these.
- */
-export function reserveFor(
-  { maxMs }: BudgetLimits,
-  queues: number,
-  isRemote: boolean,
-  requestMs: number,
-): BudgetReserve {
+/** Returns the time to keep back for the last verdicts, in milliseconds. */
+export function reservedMs(maxMs: number, requestMs: number): number {
   const usualMs = Math.min(MAX_RESERVE_MS, maxMs * RESERVE_SHARE);
   const slowMs = Math.min(RESERVE_REQUESTS * requestMs, maxMs * MAX_RESERVE_SHARE);
-  return {
-    ms: maxMs === Number.POSITIVE_INFINITY ? 0 : Math.max(usualMs, slowMs),
-    requests: isRemote ? 2 * queues : 0,
-  };
+  return maxMs === Number.POSITIVE_INFINITY ? 0 : Math.max(usualMs, slowMs);
 }
+
+/**
+ * The requests to keep back for each queue with jobs in hand. The broker may fail, or have forgotten its
+ * script. A renewal may take the second of these.
+ */
+export const VERDICT_REQUESTS = 2;
 
 /**
  * Returns how many late renewals to plan for a lease: enough for one more lease, and twice the time of a job.
@@ -138,16 +162,10 @@ export function jobsThatFit(
   return Math.min(wanted, byJobs, byTime, byRequests);
 }
 
-/** Returns what is used up if a job in hand may not start any more. */
-export function startRefused(
-  limits: BudgetLimits,
-  reserve: BudgetReserve,
-  spent: Pick<Spending, "elapsedMs" | "averageMs" | "requests" | "requestsPerJob" | "earlier">,
-): BudgetEnd | undefined {
-  const leftMs = limits.maxMs - reserve.ms - spent.elapsedMs;
-  if (leftMs <= 0 || leftMs < (spent.averageMs ?? 0)) return "time";
-  const expected = spent.requestsPerJob ?? Math.min(spent.earlier?.requestsPerJob ?? 0, 1);
-  return limits.maxRequests - reserve.requests - spent.requests < expected ? "requests" : undefined;
+/** Returns how many jobs of one call this much time, or this many requests, would cover. */
+export function jobsCovered(left: number, { first, further }: CallCost): number {
+  if (left < first) return 0;
+  return further === 0 ? Number.POSITIVE_INFINITY : 1 + Math.floor((left - first) / further);
 }
 
 function jobsByTime({ maxMs }: BudgetLimits, reserve: BudgetReserve, spent: Spending): number {

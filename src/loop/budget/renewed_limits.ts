@@ -2,13 +2,13 @@
  * The limits of a host that can renew them during a drain, as a Durable Object does with each event.
  *
  * Such a drain does not end for lack of requests. A handler's request waits for the renewal. So does the
- * start of a job with hidden requests (request_costs.ts), because those cannot be held back.
+ * start of a job with hidden requests (job_costs.ts), because those cannot be held back.
  *
  * @module
  */
 import type { Platform } from "../../platform.ts";
 import type { QueueState } from "../state.ts";
-import type { RequestCosts } from "./request_costs.ts";
+import type { JobCosts } from "./job_costs.ts";
 
 export interface LimitRenewal {
   /** Asks for new limits of requests and processor time. Resolves when they apply. */
@@ -74,7 +74,7 @@ export class RenewedLimits {
     return this.#hasSpent ? this.#host.renew() : undefined;
   }
 
-  renewed(queues: readonly QueueState[], costsOf: (queue: QueueState) => RequestCosts): void {
+  renewed(queues: readonly QueueState[], costsOf: (queue: QueueState) => JobCosts): void {
     this.#used = 0;
     this.earlierJobs = 0;
     this.#hasSpent = false;

@@ -4,50 +4,63 @@
  *
  * @module
  */
-import type { HandlerCall } from "../records.ts";
+import type { HandlerCall, HeldJob } from "../records.ts";
 import { type CutShort, NEVER, type QueueState } from "../state.ts";
-import type { BudgetLimits, Resource } from "./planning.ts";
-import type { RequestCosts } from "./request_costs.ts";
+import type { JobCosts } from "./job_costs.ts";
+import type { DrainLimits, Resource } from "./planning.ts";
+import type { RequestBudget } from "./request_budget.ts";
+import type { TimeBudget } from "./time_budget.ts";
 
 /** Higher priorities can keep a job from ever being first. It may use half a budget in vain this often. */
 const FREE_LONG_CALLS = 3;
-/** If the broker has no memo, this share of the drains with limited requests run their first job alone. */
-const ALONE_SHARE = 1 / 4;
 const LEAVE_OUT =
   ". This drain ran in the background. To leave the job to longer drains, give drainInBackground the option queues, without this queue";
 
 interface DrainFacts {
   readonly hasMemo: boolean;
-  readonly workEndsAt: number;
-  costsOf(queue: QueueState): RequestCosts;
+  readonly time: TimeBudget;
+  readonly requests: RequestBudget;
+  readonly startedJobs: number;
+  costsOf(queue: QueueState): JobCosts;
 }
 
 /** A call that the end of the budget interrupted. */
 interface InterruptedCall extends CutShort {
   readonly call: HandlerCall;
-  /** True if it started at the beginning of the drain. */
-  readonly wasEarly: boolean;
   /** True if no other job or queue used requests. */
   readonly wasAlone: boolean;
 }
 
 export class WholeBudget {
   readonly #drain: DrainFacts;
-  readonly #limits: BudgetLimits;
+  readonly #limits: DrainLimits;
   #chosen: QueueState | undefined;
 
-  constructor(drain: DrainFacts, limits: BudgetLimits) {
+  constructor(drain: DrainFacts, limits: DrainLimits) {
     this.#drain = drain;
     this.#limits = limits;
   }
 
   /** Gives the whole budget to the first job of a queue, if one needs it. Call before the first claim. */
   choose(queues: readonly QueueState[], random: () => number): void {
-    const { hasMemo } = this.#drain;
-    if (!hasMemo && this.#limits.maxRequests === NEVER) return;
-    const needy = queues.filter((queue) => !hasMemo || this.#drain.costsOf(queue).needsWholeBudget);
-    if (needy.length === 0 || (!hasMemo && random() >= ALONE_SHARE)) return;
-    this.#chosen = needy[Math.floor(random() * needy.length)];
+    const needy = queues.filter((queue) => this.#drain.costsOf(queue).needsWholeBudget);
+    if (needy.length > 0) this.#chosen = needy[Math.floor(random() * needy.length)];
+  }
+
+  /**
+   * Returns what is too scarce for a job that an earlier drain cut short. Released, that job is the first of
+   * the next drain. If it is the first of this one, and has lacked requests, it gets the whole budget.
+   */
+  putsOff(queue: QueueState, { traits }: HeldJob, now: number): Resource | undefined {
+    if (traits.overrun === undefined) return undefined;
+    const { afterMs, afterRequests } = traits.overrun;
+    const { time, requests, startedJobs } = this.#drain;
+    if (time.workEndsAt - now < 2 * afterMs && !time.isEarly(now)) return "time";
+    if (afterRequests > 0 && startedJobs === 0) this.#chosen = queue;
+    const needsRenewals = afterMs > queue.limits.leaseMs && requests.paysForCalls;
+    if (this.holder === queue || !(needsRenewals || requests.spare < 2 * afterRequests)) return undefined;
+    this.#drain.costsOf(queue).needsWholeBudget = true;
+    return "requests";
   }
 
   /** The queue whose first job has the whole budget. Nothing else is claimed until that job has ended. */
@@ -65,22 +78,28 @@ export class WholeBudget {
 
   /** Returns the call's failure if no drain has room for it. Otherwise it gets a better chance next time. */
   judge(queue: QueueState, interrupted: InterruptedCall): string | undefined {
-    const { call, lacked, wasEarly, wasAlone, hadOptionalRequests } = interrupted;
-    const { maxMs, maxRequests, isBackground } = this.#limits;
+    const { call, lacked, wasAlone, hadOptionalRequests } = interrupted;
+    const { maxMs, isBackground } = this.#limits;
     const cure = isBackground ? LEAVE_OUT : "";
-    const { hasMemo, workEndsAt } = this.#drain;
+    const { hasMemo, time, requests } = this.#drain;
+    const wasEarly = time.isEarly(call.startedAt);
     const isTime = lacked === "time";
     const isSingle = call.held.length === 1;
     // A slow broker can leave little time even for the first job.
-    const hadHalf = isTime ? workEndsAt - call.startedAt >= maxMs / 2 : call.requests >= maxRequests / 2;
+    const hadHalf = isTime
+      ? time.workEndsAt - call.startedAt >= maxMs / 2
+      : call.requests >= requests.limit / 2;
     const hadWhole = isTime
       ? hadHalf && wasEarly && (isSingle || !hasMemo)
       : wasAlone && !hadOptionalRequests;
     const isLong = hadHalf || (isTime ? wasEarly : hadOptionalRequests);
     const longCalls = isLong ? interrupted.countLongCall() : 0;
     if (hadWhole || longCalls > FREE_LONG_CALLS)
-      return doesNotFit(isTime ? maxMs : maxRequests, lacked) + cure;
-    if (!isTime || !isSingle) this.#drain.costsOf(queue).needsWholeBudget = true;
+      return doesNotFit(isTime ? maxMs : requests.limit, lacked) + cure;
+    const costs = this.#drain.costsOf(queue);
+    if (!isTime || !isSingle) costs.needsWholeBudget = true;
+    // The next drain may run in another process. Only the job can tell it not to try the same again.
+    if (!isTime && !hasMemo && (isLong || costs.finished === 0)) interrupted.noteRequests();
     return undefined;
   }
 }

@@ -6,7 +6,8 @@
 
 import type { WorkerDefinition } from "../../define/worker.ts";
 import { BrokerError, BrokerRefusedError } from "../../errors.ts";
-import { DrainBudget, NOTHING_SPENT } from "../../loop/budget/budget.ts";
+import { DrainBudget } from "../../loop/budget/budget.ts";
+import { NOTHING_SPENT } from "../../loop/budget/planning.ts";
 import { Drain } from "../../loop/drain.ts";
 import { AT_ONCE } from "../../loop/state.ts";
 import type { InContext } from "../../platform.ts";
@@ -14,8 +15,11 @@ import type { Events } from "../events.ts";
 import { eventsOf } from "../listeners.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import { WorkerLoop } from "../worker_loop.ts";
+import { BudgetWarnings } from "./budget_warnings.ts";
 import { IdleQueues } from "./idle_queues.ts";
 import { Lingering } from "./lingering.ts";
+import { keepMemos, recallMemos } from "./local_memos.ts";
+import { OpeningRetries } from "./opening_retries.ts";
 import { type DrainDeps, type HostOptions, resolveDrainOptions } from "./options.ts";
 import { buildReport, type DrainReport, recordEnd } from "./report.ts";
 import { Turns } from "./turns.ts";
@@ -46,10 +50,10 @@ export async function hostedDrain(
   deps: DrainDeps,
   host: HostOptions,
 ): Promise<DrainReport> {
-  const { spent = NOTHING_SPENT, isBackground = false } = host;
+  const { spent = NOTHING_SPENT, isBackground = false, requestsAfter = 0 } = host;
   const { queues, limits } = resolveDrainOptions(definition, deps, spent);
   const { broker, platform } = deps;
-  const budget = new DrainBudget(platform, broker, { ...limits, isBackground }, spent);
+  const budget = new DrainBudget(platform, broker, { ...limits, isBackground, requestsAfter }, spent);
   const inEmptyContext = platform.emptyContext && (await platform.emptyContext());
   const log = definition.log ?? deps.log ?? platform.log;
   const events = eventsOf(definition, deps.on, { platform, log, inContext: inEmptyContext, budget });
@@ -59,8 +63,8 @@ export async function hostedDrain(
     if (error instanceof BrokerError) events.errors?.storeFailed(error, error instanceof BrokerRefusedError);
     throw error;
   } finally {
-    if (events.errors) await events.errors.flush(budget.overAt - platform.now());
-    budget.close();
+    if (events.errors) await events.errors.flush(budget.time.leftMs);
+    budget.requests.close();
   }
 }
 
@@ -74,10 +78,12 @@ async function openAndDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
   {
-    mayRunAlone = true,
+    remembers = true,
     countsLeft = true,
     onStart,
-    isBackground: _,
+    isBackground = false,
+    requestsAfter: _,
+    inJobContext,
     lingerMs,
     spent = NOTHING_SPENT,
     ...forLoop
@@ -85,21 +91,27 @@ async function openAndDrain(
   { queues, limits, budget, events, inEmptyContext }: DrainParts,
 ): Promise<DrainReport> {
   const { broker, platform, signal } = deps;
+  const log = definition.log ?? deps.log ?? platform.log;
+  const opening = new OpeningRetries({ broker, platform, budget, signal });
+  const warnings = new BudgetWarnings({ platform, budget, limits, isBackground });
   const loopDeps = {
     ...forLoop,
     broker,
     platform,
     events,
-    log: definition.log ?? deps.log ?? platform.log,
+    log,
     around: definition.around,
     schedules: definition.schedules,
     queues,
     maxHeldBytes: definition.maxHeldBytes,
     history: definition.history !== false,
     budget,
+    retryOpening: opening.retry,
+    onCutShort: warnings.cutShort,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);
-  loop.state.inEmptyContext = inEmptyContext;
+  loop.state.inEmptyContext =
+    inEmptyContext && inJobContext ? (run) => inEmptyContext(() => inJobContext(run)) : inEmptyContext;
   const drain = new Drain(loop, budget, platform);
   const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
   /** The queue of the last job that has ended, until the other queues were polled after it. */
@@ -112,12 +124,13 @@ async function openAndDrain(
     if (event.type === "finished" && event.waiting) budget.countStep();
   });
 
+  if (remembers) recallMemos(queues, budget);
   const idle = new IdleQueues(loopDeps, loop);
   await idle.start();
   const turns = new Turns(loopDeps, loop, idle.wanted);
-  const moreRequests = await turns.openFirst(limits, spent.requests);
-  budget.opened(loop.state.queues, moreRequests);
-  if (mayRunAlone) budget.whole.choose(loop.state.queues, () => platform.random());
+  const moreRequests = await turns.openFirst(limits.maxJobs, spent.requests);
+  budget.opened(loop.state.queues, moreRequests - opening.requests);
+  budget.whole.choose(loop.state.queues, () => platform.random());
 
   const isOutOfTime = await drain.run({
     times: definition,
@@ -153,11 +166,14 @@ async function openAndDrain(
       },
     },
   });
+  opening.close();
+  keepMemos(queues, budget, loop.state.queues);
+  if (log) loop.state.apart(() => warnings.report(log, loop.state.queues));
   if (drain.failure !== undefined) throw drain.failure;
   await turns.passOn();
   if (turns.failure !== undefined) throw turns.failure;
   // An error matters more than the sizes and the history, which could use the last requests.
-  if (events.errors?.lacksRequests) await events.errors.flush(budget.overAt - platform.now());
+  if (events.errors?.lacksRequests) await events.errors.flush(budget.time.leftMs);
   const unopened = loop.state.queues.length + idle.count < queues.length ? "requests" : undefined;
   const cause = isOutOfTime ? "time" : signal?.aborted ? "signal" : unopened;
   const report = await buildReport(loop, { ...loopDeps, countsLeft, idle }, cause);

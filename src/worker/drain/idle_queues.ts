@@ -47,12 +47,12 @@ export class IdleQueues {
   /** Sorts the drain's queues into idle and wanted ones. Without a survey, all are wanted. */
   async start(): Promise<void> {
     const { broker, queues, budget } = this.#deps;
-    const canSurvey = broker.survey !== undefined && budget.hasRequests(LEAST_REQUESTS);
+    const canSurvey = broker.survey !== undefined && budget.requests.has(LEAST_REQUESTS);
     const outlooks = canSurvey
-      ? await survey(this.#deps, queues, { withinMs: budget.openWithinMs })
+      ? await survey(this.#deps, queues, { withinMs: budget.time.leftMs })
       : undefined;
     for (const [index, queue] of queues.entries()) this.#record(queue, outlooks?.[index]);
-    budget.beginOpening();
+    budget.time.beginOpening();
     this.#planPoll();
   }
 
@@ -77,8 +77,8 @@ export class IdleQueues {
     const opened = this.#loop.state.queues;
     if (opened.some((queue) => queue.stoppedTaking === undefined || !queue.isIdle))
       return this.#idle.size > 0 && budget.hasRoomForQueue(POLL_REQUESTS) ? this.#pollAt : NEVER;
-    const isOutdated = this.#idle.size > 0 && budget.ended > this.#endedBefore;
-    return (isOutdated || this.#newlySetUp().length > 0) && budget.hasRequests(1) ? AT_ONCE : NEVER;
+    const isOutdated = this.#idle.size > 0 && budget.endedCalls > this.#endedBefore;
+    return (isOutdated || this.#newlySetUp().length > 0) && budget.requests.has(1) ? AT_ONCE : NEVER;
   }
 
   /** True if no survey is in flight or planned. */
@@ -97,12 +97,12 @@ export class IdleQueues {
     const setUp = this.#newlySetUp();
     const queues = [...this.#idle.keys(), ...setUp];
     for (const queue of setUp) this.#unknown.delete(queue);
-    this.#endedBefore = budget.ended;
+    this.#endedBefore = budget.endedCalls;
     this.#pollAt = NEVER;
     this.#isSurveying = true;
-    budget.countPoll();
-    const outlooks = await budget.withSetAside(1, () =>
-      survey(this.#deps, queues, { setUp, withinMs: budget.openWithinMs }),
+    budget.waiting.countPoll();
+    const outlooks = await budget.requests.withSetAside(1, () =>
+      survey(this.#deps, queues, { setUp, withinMs: budget.time.leftMs }),
     );
     for (const [index, queue] of queues.entries())
       if (this.#idle.has(queue)) this.#record(queue, outlooks?.[index]);
@@ -115,7 +115,7 @@ export class IdleQueues {
     const { budget, platform } = this.#deps;
     this.#surveys += 1;
     const gapsMs = [...this.#idle.keys()].map((queue) => pollGapMs(queue, this.#surveys, true));
-    const regularAt = budget.mayPoll ? platform.now() + Math.min(...gapsMs) : NEVER;
+    const regularAt = budget.waiting.mayPoll ? platform.now() + Math.min(...gapsMs) : NEVER;
     this.#pollAt = Math.min(this.#pollAt, regularAt, this.dueAt + DUE_MARGIN_MS);
   }
 
@@ -124,7 +124,8 @@ export class IdleQueues {
     if (outlook?.kind === "unknown") this.#unknown.add(queue);
     if (outlook?.kind !== "idle") return this.#want(queue);
     const { delayed, nextDueMs = NEVER } = outlook;
-    if (nextDueMs <= 0 || budget.waitsForDelay(queue.options.settings.leaseMs, nextDueMs)) this.#want(queue);
+    if (nextDueMs <= 0 || budget.waiting.waitsForDelay(queue.options.settings.leaseMs, nextDueMs))
+      this.#want(queue);
     else this.#idle.set(queue, { delayed, dueAt: platform.now() + nextDueMs });
   }
 

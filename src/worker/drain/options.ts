@@ -7,8 +7,8 @@ import * as v from "valibot";
 import type { Broker } from "../../broker.ts";
 import type { WorkerDefinition, WorkerQueue } from "../../define/worker.ts";
 import type { LogSink } from "../../log.ts";
-import type { DrainLimits, Spent } from "../../loop/budget/budget.ts";
-import type { Platform } from "../../platform.ts";
+import type { DrainLimits, Spent } from "../../loop/budget/planning.ts";
+import type { InContext, Platform } from "../../platform.ts";
 import { type Duration, type DurationNames, inMilliseconds } from "../../util/duration.ts";
 import {
   callable,
@@ -109,8 +109,7 @@ const DEPS = options({
 
 /** The default `maxWaitMs`. It ends before a cron that runs every minute starts the next drain. */
 const DEFAULT_WAIT_MS = 50_000;
-/** The processor time that Eddy plans for its own work on a drain, and on each job, in milliseconds. */
-const OWN_CPU_MS_PER_DRAIN = 4;
+/** The processor time that Eddy plans for its own work on each job, in milliseconds. */
 const OWN_CPU_MS_PER_JOB = 0.2;
 
 /** The options that only Eddy's own hosts set, such as Durable Objects. */
@@ -125,8 +124,10 @@ export interface HostOptions {
   readonly functionOwner?: WorkerLoopDeps["functionOwner"];
   /** Pass `WorkWatch` to have the broker report new jobs. */
   readonly watch?: WorkerLoopDeps["watch"];
-  /** False to never give one job the whole budget. Default true. */
-  readonly mayRunAlone?: boolean;
+  /** False if the host chooses the jobs, so that earlier drains must hold none back. Default true. */
+  readonly remembers?: boolean;
+  /** The requests that the invocation needs after the drain. Default 0. */
+  readonly requestsAfter?: number;
   /** False if nobody reads the report's `left`. A drain that ran jobs then skips counting. Default true. */
   readonly countsLeft?: boolean;
   /**
@@ -134,6 +135,8 @@ export interface HostOptions {
    * time on the platform's clock. The function does nothing after the drain's end.
    */
   readonly onStart?: (poll: (until?: number) => void) => void;
+  /** Adds the host's own values to the empty context in which handlers start. */
+  readonly inJobContext?: InContext;
   /** True for a drain after a response. Default false. */
   readonly isBackground?: boolean;
   /** The longest time to stay for a job that has begun to wait. See `lingering.ts`. Default `maxWaitMs`. */
@@ -183,9 +186,7 @@ function resolveBudget(options: BudgetOptions, { limits }: Platform): DrainLimit
     // Unless the caller states a job's processor time, `maxJobs` overrides Eddy's estimate.
     maxJobs: cpuMsPerJob === undefined ? (maxJobs ?? byCpu) : Math.min(maxJobs ?? byCpu, byCpu),
     // Each step costs a request. If the platform limits requests, steps need no limit on processor time.
-    maxCpuMs: Number.isFinite(limits.requests)
-      ? Number.POSITIVE_INFINITY
-      : limits.cpuMs - OWN_CPU_MS_PER_DRAIN,
+    maxCpuMs: Number.isFinite(limits.requests) ? Number.POSITIVE_INFINITY : limits.cpuMs,
     cpuMsPerJob: (cpuMsPerJob ?? 0) + OWN_CPU_MS_PER_JOB,
     requestsPerJob: options.requestsPerJob,
     maxWaitMs: maxWaitMs ?? options.maxMs ?? DEFAULT_WAIT_MS,
@@ -193,9 +194,9 @@ function resolveBudget(options: BudgetOptions, { limits }: Platform): DrainLimit
   };
 }
 
-/** Returns how many jobs fit beside the drain's own work. It is at least one, so that the queues move. */
+/** Returns how many jobs fit into the processor time. It is at least one, so that the queues move. */
 function jobsByCpu(cpuMsPerJob: number, cpuMs: number): number {
-  const jobs = Math.floor((cpuMs - OWN_CPU_MS_PER_DRAIN) / (cpuMsPerJob + OWN_CPU_MS_PER_JOB));
+  const jobs = Math.floor(cpuMs / (cpuMsPerJob + OWN_CPU_MS_PER_JOB));
   if (cpuMsPerJob <= cpuMs) return Math.max(1, jobs);
   const expected = `expected at most the ${cpuMs} ms that an invocation has`;
   throw invalid("budget.cpuMsPerJob", cpuMsPerJob, "to drain", expected);

@@ -97,7 +97,7 @@ export async function buildReport(
   cause: DrainEnd | undefined,
 ): Promise<DrainReport> {
   const opened = loop.state.queues;
-  const leftMs = budget.workEndsAt - platform.now();
+  const leftMs = budget.time.workEndsAt - platform.now();
   const jobMs = opened.find((queue) => queue.stoppedTaking === "time")?.claimSize.ownAverageMs ?? 0;
   const couldNotWait = opened.some(
     (queue) => isRateLimited(queue) && budget.roomFor(queue, 1, queue.dueAt) === "requests",
@@ -117,8 +117,8 @@ export async function buildReport(
   const dueInMs = Math.max(0, Math.ceil(dueAt - platform.now()));
   return {
     ...totals(loop.queueEvents),
-    requests: budget.requests,
-    ms: Math.floor(budget.elapsedMs),
+    requests: budget.requests.used,
+    ms: Math.floor(budget.time.elapsedMs),
     stopped: early ?? whyNothingCame(opened, sizes),
     ...(early === "time" && leftMs > 0 && jobMs > leftMs && { noRoomFor: { jobMs, leftMs } }),
     ...leftIn(sizes && [...sizes, { ready: 0, delayed: idle.delayed, held: 0 }]),
@@ -136,12 +136,12 @@ async function sizesOf(
   budget: DrainBudget,
 ): Promise<QueueSizes[] | undefined> {
   // Each queue may need two requests, because the broker may have forgotten its script.
-  if (!supports(broker, "sizes") || !budget.hasRequests(budget.isRemote ? 2 * queues.length : 0))
+  if (!supports(broker, "sizes") || !budget.requests.has(budget.isRemote ? 2 * queues.length : 0))
     return undefined;
   const sizes: QueueSizes[] = [];
   try {
     for (const [index, queue] of brokerQueues.entries()) {
-      const leftMs = budget.overAt - platform.now();
+      const leftMs = budget.time.leftMs;
       if (leftMs <= 0 || !offers(queue, "sizes")) return undefined;
       const timeoutMs = queues[index]?.options.settings.requestTimeoutMs ?? leftMs;
       const asked = queue.sizes();
@@ -209,9 +209,9 @@ export async function recordEnd(
   );
   if (due.length === 0 && !busy.some(({ notedEnd }) => notedEnd === stopped)) due = busy.slice(0, 1);
 
-  const affordable = due.filter((_, index) => !budget.isRemote || budget.hasRequests(index + 1));
-  const withinMs = Math.min(FLUSH_WAIT_MS, budget.overAt - platform.now());
+  const affordable = due.filter((_, index) => !budget.isRemote || budget.requests.has(index + 1));
+  const withinMs = Math.min(FLUSH_WAIT_MS, budget.time.leftMs);
   if (affordable.length === 0 || withinMs <= 0) return report;
   await settledWithin(platform, withinMs, Promise.all(affordable.map((one) => one.flush(stopped))));
-  return { ...report, requests: budget.requests, ms: Math.floor(budget.elapsedMs) };
+  return { ...report, requests: budget.requests.used, ms: Math.floor(budget.time.elapsedMs) };
 }

@@ -10,9 +10,8 @@
 import type { BrokerQueue } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
-import type { BudgetLimits } from "../../loop/budget/planning.ts";
-import { turnIn, withTurn } from "../../loop/budget/request_costs.ts";
-import type { QueueState } from "../../loop/state.ts";
+import { turnIn, withTurn } from "../../loop/budget/memo.ts";
+import { NEVER, type QueueState } from "../../loop/state.ts";
 import { withDeadline } from "../../util/async.ts";
 import { openQueue, type WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
@@ -24,7 +23,8 @@ const SCHEDULE_REQUESTS = 4;
 /** The most queues that a memo names. */
 const MAX_NOTED = 10;
 
-type TurnsDeps = WorkerLoopDeps & { readonly budget: DrainBudget };
+type TurnsDeps = WorkerLoopDeps &
+  Required<Pick<WorkerLoopDeps, "retryOpening">> & { readonly budget: DrainBudget };
 
 export class Turns {
   readonly #deps: TurnsDeps;
@@ -49,18 +49,23 @@ export class Turns {
    *
    * @param spent the requests that were used before this drain.
    */
-  async openFirst({ maxRequests, maxJobs }: BudgetLimits, spent: number): Promise<number> {
+  async openFirst(maxJobs: number, spent: number): Promise<number> {
     const { queues, broker, platform, budget } = this.#deps;
-    const count = Math.max(1, Math.min(maxJobs, Math.floor((maxRequests - spent) / REQUESTS_PER_QUEUE)));
-    if (count >= this.#unopened.length) {
+    const count = Math.max(
+      1,
+      Math.min(maxJobs, Math.floor((budget.requests.limit - spent) / REQUESTS_PER_QUEUE)),
+    );
+    // Without a memo, only chance can put the queue first whose job needs all requests.
+    const isInOrder = budget.hasMemo || budget.requests.limit === NEVER;
+    if (count >= this.#unopened.length && isInOrder) {
       await this.#loop.open(this.#unopened.splice(0));
       return 0;
     }
     let turn: number[];
     if (budget.hasMemo) {
-      this.#keeper = await openQueue(this.#deps, queues[0] as WorkerQueue);
+      this.#keeper = await this.#deps.retryOpening(() => openQueue(this.#deps, queues[0] as WorkerQueue));
       turn = turnIn(this.#keeper.memo) ?? [0];
-      budget.setAside = broker.requests > 0 ? 1 : 0;
+      budget.requests.setAside = broker.requests > 0 ? 1 : 0;
     } else turn = [Math.floor(platform.random() * queues.length)];
     const noted = turn.map((index) => queues[index % queues.length]);
     const order = [...noted, ...queues.slice(queues.indexOf(noted.at(-1) as WorkerQueue)), ...queues];
@@ -68,7 +73,7 @@ export class Turns {
     const first = this.#unopened.splice(0, count);
     await this.#loop.open(first, this.#keeper);
     // In other turns the keeper is opened besides these queues. A budget has to be enough for every turn.
-    return first.includes(queues[0] as WorkerQueue) ? budget.setAside : 0;
+    return first.includes(queues[0] as WorkerQueue) ? budget.requests.setAside : 0;
   }
 
   /** True if another queue can be opened now. */
@@ -86,7 +91,7 @@ export class Turns {
     const requests = this.#requestsToOpen(next);
     this.isOpening = true;
     try {
-      await budget.withSetAside(requests, () => this.#loop.open([next], this.#keeper));
+      await budget.requests.withSetAside(requests, () => this.#loop.open([next], this.#keeper));
     } catch (error) {
       if (this.#loop.state.phase === "running") this.failure ??= error;
     }
@@ -105,14 +110,14 @@ export class Turns {
     const { queues, broker, platform, budget } = this.#deps;
     const keeper = this.#keeper;
     const opened = this.#loop.state.queues;
-    budget.setAside = 0;
+    budget.requests.setAside = 0;
     const isAllEmpty = this.#unopened.length === 0 && opened.every((one) => one.stoppedTaking === "empty");
-    if (keeper?.exchange === undefined || isAllEmpty || !budget.hasRequests(budget.isRemote ? 1 : 0)) return;
+    if (keeper?.exchange === undefined || isAllEmpty || !budget.requests.has(budget.isRemote ? 1 : 0)) return;
     const state = opened.find(({ name }) => name === keeper.name);
     const memo = (state && budget.memo(state)) ?? keeper.memo ?? "";
     const remember = withTurn(memo, this.#nextTurn());
     const { requestTimeoutMs } = (queues[0] as WorkerQueue).options.settings;
-    const withinMs = Math.min(requestTimeoutMs, budget.overAt - platform.now());
+    const withinMs = Math.min(requestTimeoutMs, budget.time.leftMs);
     if (withinMs <= 0) return;
     try {
       await withDeadline(

@@ -59,7 +59,7 @@ export class Errands {
   async send<T>(verb: string, call: () => Promise<T>): Promise<T> {
     const { platform, state, context, budget } = this.#deps;
     if (this.isClosed || state.isRefused) throw new Error("The worker has stopped");
-    const release = budget?.reserveForUpkeep(REQUESTS_PER_CALL, true);
+    const release = budget?.requests.reserveForUpkeep(REQUESTS_PER_CALL, true);
     if (budget !== undefined && release === undefined) throw new OutOfBudgetError("requests");
     try {
       // A lookup may take several round trips.

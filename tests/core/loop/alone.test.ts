@@ -75,7 +75,7 @@ async function drain(count, jobMs, limits) {
   const ending = new Drain(loop, budget, platform).run({ times: TIMES });
   const ended = ending.then(async (isOutOfTime) => {
     const { ready, held } = await queue.sizes();
-    return { isOutOfTime, ms: budget.elapsedMs, ready, held };
+    return { isOutOfTime, ms: budget.time.elapsedMs, ready, held };
   });
   return await platform.run(ended);
 }

@@ -2,11 +2,11 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import {
   type BudgetLimits,
+  jobsCovered,
   jobsThatFit,
   requestTime,
-  reserveFor,
+  reservedMs,
   type Spending,
-  startRefused,
 } from "../../../src/loop/budget/planning.ts";
 import { noStrayRejections } from "../../support/world.ts";
 
@@ -35,7 +35,6 @@ describe("a drain's budget", () => {
 
   test("without limits, a claim asks for all the jobs that it wants", () => {
     expect(jobsThatFit(16, none, nothingKept, fresh)).toBe(16);
-    expect(startRefused(none, nothingKept, fresh)).toBeUndefined();
   });
 
   test("an unknown queue claims one job per slot", () => {
@@ -65,8 +64,6 @@ describe("a drain's budget", () => {
     expect(jobsThatFit(9, { ...none, maxMs: 1_000 }, nothingKept, spent)).toBe("time");
     expect(jobsThatFit(9, { ...none, maxRequests: 12 }, nothingKept, spent)).toBe("requests");
     expect(jobsThatFit(9, { ...none, maxJobs: 5 }, nothingKept, spent)).toBe("jobs");
-    expect(startRefused({ ...none, maxMs: 1_000 }, nothingKept, spent)).toBe("time");
-    expect(startRefused({ ...none, maxRequests: 11 }, nothingKept, spent)).toBe("requests");
   });
 
   test("figures of an earlier run size the claims, but never keep a queue from starting", () => {
@@ -80,13 +77,9 @@ describe("a drain's budget", () => {
     expect(jobsThatFit(9, limits, nothingKept, beside)).toBe(1);
     expect(jobsThatFit(9, limits, nothingKept, { ...beside, heldOfQueue: 1 })).toBe("time");
     expect(jobsThatFit(9, limits, nothingKept, { ...beside, requests: 49 })).toBe("requests");
-    expect(startRefused(limits, nothingKept, beside)).toBeUndefined();
-    expect(startRefused(limits, nothingKept, { ...beside, requests: 50 })).toBe("requests");
     // Only figures of this run count.
     const measured = { ...told, jobs: 1, averageMs: 50, requestsPerJob: 1 };
     expect(jobsThatFit(99, limits, nothingKept, measured)).toBe(49);
-    expect(startRefused(limits, nothingKept, measured)).toBeUndefined();
-    expect(startRefused(limits, nothingKept, { ...measured, averageMs: 3_001 })).toBe("time");
   });
 
   test("never allows more than the caller wants or a limit permits", () => {
@@ -107,9 +100,8 @@ describe("a drain's budget", () => {
         }),
         ({ wanted, maxMs, maxRequests, maxJobs, requestMs, ...spending }) => {
           const limits = { maxMs, maxRequests, maxJobs };
-          const reserve = reserveFor(limits, 2, true, requestMs);
+          const reserve = { ms: reservedMs(maxMs, requestMs), requests: 4 };
           expect(reserve.ms).toBeLessThanOrEqual(maxMs / 2);
-          expect(reserve.requests).toBe(4);
           const spent = { ...fresh, ...spending };
           const jobs = jobsThatFit(wanted, limits, reserve, spent);
           if (typeof jobs === "string") return;
@@ -129,11 +121,11 @@ describe("a drain's budget", () => {
   });
 
   test("the reserve for the last verdicts grows with the budget and the link, up to a limit", () => {
-    expect(reserveFor({ ...none, maxMs: 10_000 }, 1, true, 0)).toEqual({ ms: 1_000, requests: 2 });
-    expect(reserveFor({ ...none, maxMs: 100_000 }, 3, true, 0)).toEqual({ ms: 2_000, requests: 6 });
-    expect(reserveFor({ ...none, maxMs: 1_000 }, 1, true, 100).ms).toBe(300);
-    expect(reserveFor({ ...none, maxMs: 1_000 }, 1, true, 9_000).ms).toBe(500);
-    expect(reserveFor(none, 1, false, 100)).toEqual({ ms: 0, requests: 0 });
+    expect(reservedMs(10_000, 0)).toBe(1_000);
+    expect(reservedMs(100_000, 0)).toBe(2_000);
+    expect(reservedMs(1_000, 100)).toBe(300);
+    expect(reservedMs(1_000, 9_000)).toBe(500);
+    expect(reservedMs(none.maxMs, 100)).toBe(0);
   });
 
   test("a planned request takes as long as the last ones, and the first as long as opening", () => {
@@ -145,9 +137,9 @@ describe("a drain's budget", () => {
     expect(requestTime(undefined, 0, true)).toBe(5);
   });
 
-  test("no job starts when no working time is left, however short the job", () => {
-    const spent = { ...fresh, elapsedMs: 900 };
-    expect(startRefused({ ...none, maxMs: 1_000 }, { ms: 100, requests: 0 }, spent)).toBe("time");
-    expect(startRefused({ ...none, maxMs: 1_000 }, { ms: 99, requests: 0 }, spent)).toBeUndefined();
+  test("a call gets as many jobs as the rest covers, the first of them at the highest cost", () => {
+    const covered = [4, 5, 6, 7, 25].map((left) => jobsCovered(left, { first: 5, further: 2 }));
+    expect(covered).toEqual([0, 1, 1, 2, 11]);
+    expect(jobsCovered(0, { first: 0, further: 0 })).toBe(Number.POSITIVE_INFINITY);
   });
 });

@@ -127,7 +127,8 @@ const CLAIM: Claim = {
 function budget(of: Partial<Budget> = {}): Budget {
   return {
     roomFor: (_, wanted) => wanted,
-    refusesStart: () => undefined,
+    roomToStart: (_, jobs) => jobs.length,
+    leastPauseMs: () => 0,
     affords: () => true,
     renewsLate: () => false,
     nextPollAt: () => NEVER,
@@ -443,7 +444,7 @@ describe("a drain", () => {
   });
 
   test("releases jobs that its budget has no room for", () => {
-    const queue = drain({ refusesStart: () => "requests" });
+    const queue = drain({ roomToStart: () => "requests" });
     const jobs = take(queue, 1);
     expect(decide(queue, 0)).toEqual({ kind: "stopTaking", why: "requests" });
     queue.stoppedTaking = "requests";

@@ -22,7 +22,9 @@ describe("a drain on a broker that fails", () => {
         )
         .catch((thrown: unknown) => thrown);
       expect(error).toBeInstanceOf(BrokerError);
-      expect(world.broker.claims.length).toBe(6);
+      // It gives up at the first failure that is both the sixth or later, and four seconds after the first.
+      const sentAt = world.broker.claims.map(({ at }) => at);
+      expect(sentAt.length).toBe(Math.max(6, sentAt.filter((at) => at < 4_000).length + 1));
       // A request in flight at that moment keeps its deadline.
       await world.platform.pass(5_000);
       expect(world.platform.timers).toBe(0);

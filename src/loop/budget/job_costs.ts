@@ -1,0 +1,146 @@
+/**
+ * Learns what the jobs of one queue cost, in time and in requests, and passes that on to the next drain.
+ *
+ * Claims are sized by the usual job. Starts are planned with the costliest recent one, which may still be
+ * running. The first jobs to end are the cheapest, so a guess stands in until enough of them have ended.
+ *
+ * Some requests are hidden from a drain, such as chains of redirects and calls of bindings. They only show
+ * when the platform refuses a request although the budget has room. The drain then assumes more of them per
+ * job. Each later drain assumes a little less, because the handler may have changed. A budget
+ * with `requestsPerJob` declares their number instead.
+ *
+ * @module
+ */
+import type { Measured } from "../claim_size.ts";
+import type { HandlerCall } from "../records.ts";
+import type { QueueState } from "../state.ts";
+import { fromMemo, type Memo, toMemo, turnIn, withTurn } from "./memo.ts";
+import type { CallCost, DrainLimits } from "./planning.ts";
+
+/** The weight of the newest job in the average. */
+const WEIGHT = 0.3;
+/** The range of hidden requests per job that is assumed, and the share of them that the next drain keeps. */
+const HIDDEN = { least: 0.1, most: 16, kept: 0.98 } as const;
+/**
+ * An unknown job is planned with these requests, or with this share of a small budget. The guess falls to
+ * zero while `jobs` jobs end. Only some of them may be from earlier drains, because handlers change.
+ */
+const GUESS = { requests: 8, share: 1 / 6, jobs: 16, earlierJobs: 10 } as const;
+/** The costliest call counts with at most this share of the budget. A batch can shrink instead. */
+const PEAK_SHARE = { job: 1 / 2, batch: 1 / 5 } as const;
+/** The share of an earlier drain's costliest call that is kept, so that an extreme one is forgotten. */
+const PEAK_KEPT = { perJob: 0.99, leastPerDrain: 0.8 } as const;
+/** A batch shows only the average time of its jobs. The next one may have slower ones. */
+const BATCH_SLOWDOWN = 2;
+
+export class JobCosts {
+  /** The figures of an earlier drain. */
+  readonly earlier: Memo | undefined;
+  hiddenPerJob: number;
+  /** See {@linkcode Memo.needsWholeBudget}. */
+  needsWholeBudget: boolean;
+  /** The number of jobs that this drain has started, and of those that it has not cut short. */
+  started = 0;
+  finished = 0;
+  readonly #limits: DrainLimits;
+  readonly #turn: number[] | undefined;
+  /** The moving average of a job's requests in this drain. Undefined before the first has ended. */
+  #average: number | undefined;
+  /** The most that an ended call has cost in this drain. */
+  readonly #peak = { ms: 0, requests: 0 };
+
+  constructor(memo: string | undefined, limits: DrainLimits) {
+    this.#limits = limits;
+    this.earlier = fromMemo(memo);
+    this.#turn = turnIn(memo);
+    const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN.kept;
+    this.hiddenPerJob = limits.requestsPerJob ?? (hidden < HIDDEN.least ? 0 : hidden);
+    this.needsWholeBudget = this.earlier?.needsWholeBudget ?? false;
+  }
+
+  /** The requests of a usual job in this drain. */
+  get usualRequests(): number | undefined {
+    return this.#average === undefined ? undefined : this.#average + this.hiddenPerJob;
+  }
+
+  /**
+   * Returns the time to plan for a call, in milliseconds.
+   *
+   * @param runningMs How long the queue's oldest call has been running.
+   */
+  plannedMs(queue: QueueState, runningMs: number): CallCost {
+    const peak = Math.max(this.#peak.ms, this.earlier?.peak?.ms ?? 0, runningMs);
+    const { ownAverageMs } = queue.claimSize;
+    return {
+      first: Math.max(ownAverageMs ?? 0, capped(peak, this.#limits.maxMs, queue)),
+      further: BATCH_SLOWDOWN * (ownAverageMs ?? this.earlier?.averageMs ?? 0),
+    };
+  }
+
+  /** Returns the requests to plan for a call, without hidden ones. */
+  plannedRequests(queue: QueueState): CallCost {
+    const { maxRequests } = this.#limits;
+    let peak = Math.max(this.#peak.requests, Math.round(this.earlier?.peak?.requests ?? 0));
+    for (const { requests } of queue.calls.all()) peak = Math.max(peak, requests);
+    const known = this.#knownJobs;
+    // A handler that has never made a request needs no guess.
+    const doubt = peak === 0 && known > 0 ? 0 : 1 - known / GUESS.jobs;
+    const guess = Math.floor(Math.min(GUESS.requests, maxRequests * GUESS.share) * doubt);
+    const further = Math.max(guess, this.#average ?? this.earlier?.requestsPerJob ?? 0);
+    return { first: Math.max(further, capped(peak, maxRequests, queue)), further };
+  }
+
+  /** Returns how many more requests the queue's running calls may make. */
+  outstandingRequests(queue: QueueState): number {
+    if (queue.calls.size === 0) return 0;
+    const { first, further } = this.plannedRequests(queue);
+    let sum = 0;
+    for (const { held, requests } of queue.calls.all())
+      sum += Math.max(0, first + further * (held.length - 1) - requests);
+    return sum;
+  }
+
+  get #knownJobs(): number {
+    return this.finished + (this.earlier?.peak?.jobs ?? 0);
+  }
+
+  record({ held, requests }: HandlerCall, ms: number, wasCutShort: boolean): void {
+    const each = requests / held.length;
+    const known = this.#average ?? each;
+    // If a job needs more requests than those before it, plan with its full number.
+    this.#average = Math.max(each, known + WEIGHT * (each - known));
+    this.#peak.ms = Math.max(this.#peak.ms, ms);
+    this.#peak.requests = Math.max(this.#peak.requests, requests);
+    if (!wasCutShort) this.finished += held.length;
+  }
+
+  /** Assumes at least this many hidden requests per job, unless their number is declared. */
+  assumeHidden(perJob: number): void {
+    if (this.#limits.requestsPerJob !== undefined) return;
+    this.hiddenPerJob = Math.min(HIDDEN.most, Math.max(this.hiddenPerJob, perJob));
+  }
+
+  /** Returns the queue's next memo, or undefined if nothing is known. */
+  memo(measured: Measured): string | undefined {
+    const { earlier, needsWholeBudget } = this;
+    const requestsPerJob = this.#average ?? earlier?.requestsPerJob ?? (needsWholeBudget ? 0 : undefined);
+    if (requestsPerJob === undefined) return undefined;
+    const { maxMs, maxRequests, requestsPerJob: declared } = this.#limits;
+    const share = Math.max(PEAK_KEPT.leastPerDrain, PEAK_KEPT.perJob ** this.finished);
+    const kept = (cost: number, limit: number): number => Math.min(cost, limit * PEAK_SHARE.job) * share;
+    const peak = {
+      ms: Math.max(this.#peak.ms, kept(earlier?.peak?.ms ?? 0, maxMs)),
+      requests: Math.max(this.#peak.requests, kept(earlier?.peak?.requests ?? 0, maxRequests)),
+      jobs: Math.min(GUESS.earlierJobs, this.#knownJobs),
+    };
+    const hiddenPerJob = declared === undefined ? this.hiddenPerJob : 0;
+    return withTurn(
+      toMemo({ ...measured, requestsPerJob, hiddenPerJob, needsWholeBudget, peak }),
+      this.#turn,
+    );
+  }
+}
+
+function capped(peak: number, limit: number, { options }: QueueState): number {
+  return Math.min(peak, limit * (options.batchSize > 1 ? PEAK_SHARE.batch : PEAK_SHARE.job));
+}

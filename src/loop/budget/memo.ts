@@ -1,0 +1,58 @@
+/**
+ * A queue's memo: a short text in which one drain tells the next what the queue's jobs cost.
+ *
+ * @module
+ */
+import type { Measured } from "../claim_size.ts";
+
+export interface Memo extends Measured {
+  readonly requestsPerJob: number;
+  /** The requests per job that the platform seems to count, but the drain cannot see. */
+  readonly hiddenPerJob?: number;
+  /** True if a job did not fit beside others. The next drain runs the queue's first job alone. */
+  readonly needsWholeBudget?: boolean;
+  /** The costliest recent handler call, and the number of jobs that it was chosen from. */
+  readonly peak?: { readonly ms: number; readonly requests: number; readonly jobs: number };
+}
+
+const MEMO =
+  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?$/;
+const TURN = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
+
+/** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
+export function toMemo(memo: Memo): string {
+  const { averageMs, prefetch, requestsPerJob, hiddenPerJob, needsWholeBudget, peak } = memo;
+  let text = `1 averageMs=${averageMs.toFixed(3)} prefetch=${prefetch} requestsPerJob=${requestsPerJob.toFixed(3)}`;
+  if (hiddenPerJob) text += ` hidden=${hiddenPerJob.toFixed(3)}`;
+  if (needsWholeBudget) text += " whole";
+  if (peak) text += ` peak=${Math.floor(peak.ms)},${peak.requests.toFixed(2)},${peak.jobs}`;
+  return text;
+}
+
+/** Reads a memo. Returns undefined if there is none or if it has another form. */
+export function fromMemo(memo = ""): Memo | undefined {
+  const match = MEMO.exec(memo.replace(TURN, ""));
+  if (match === null) return undefined;
+  const [averageMs, prefetch, requestsPerJob] = match.slice(1).map(Number) as [number, number, number];
+  if (prefetch < 1) return undefined;
+  return {
+    averageMs,
+    prefetch,
+    requestsPerJob,
+    ...(match[4] !== undefined && { hiddenPerJob: Number(match[4]) }),
+    ...(match[5] !== undefined && { needsWholeBudget: true }),
+    ...(match[6] !== undefined && {
+      peak: { ms: Number(match[6]), requests: Number(match[7]), jobs: Number(match[8]) },
+    }),
+  };
+}
+
+/** Returns the indexes of the queues that the next drain begins with. */
+export function turnIn(memo = ""): number[] | undefined {
+  return TURN.exec(memo)?.[1]?.split(",").map(Number);
+}
+
+/** Returns a memo with this turn in it. */
+export function withTurn(memo: string, turn: readonly number[] | undefined): string {
+  return turn === undefined ? memo : `${memo.replace(TURN, "")} turn=${turn}`.trim();
+}

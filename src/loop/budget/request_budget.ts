@@ -1,0 +1,346 @@
+/**
+ * Counts a drain's requests, and says which uses it can still afford. It keeps requests back for running
+ * handlers, for the renewal of their leases, and for its last verdicts.
+ *
+ * @module
+ */
+import type { Broker } from "../../broker.ts";
+import { Semaphore } from "../../util/async.ts";
+import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
+import { OUTAGE_MS } from "../outage.ts";
+import { NEVER, type QueueState, type RequestKind } from "../state.ts";
+import type { JobCosts } from "./job_costs.ts";
+import { type DrainLimits, renewalsFor, VERDICT_REQUESTS } from "./planning.ts";
+import { RenewedLimits, type RenewingPlatform } from "./renewed_limits.ts";
+import type { TimeBudget } from "./time_budget.ts";
+
+/** The share of the requests that upkeep may use, so that jobs get to run. */
+const UPKEEP_SHARE = 0.5;
+
+interface DrainFacts {
+  readonly time: TimeBudget;
+  /** The number of jobs that have started. */
+  readonly startedJobs: number;
+  costsOf(queue: QueueState): JobCosts;
+}
+
+export class RequestBudget {
+  /** True if the broker is reached by requests, be it only to connect. */
+  isRemote = true;
+  /** Requests that the drain needs besides those of the loop. */
+  setAside = 0;
+  /** True once the platform has refused a request. */
+  isAtLimit = false;
+  /** True once the last verdicts are sent. Their reserve is free then. */
+  isSettled = false;
+  /** Set while the host keeps the drain going by renewing its limits. That is no renewal of a lease. */
+  renewed: RenewedLimits | undefined;
+  /** The connections that handlers may use at a time. */
+  readonly connections: Semaphore;
+  /**
+   * Queues take turns with their upkeep. Side by side, each could use up its share before it achieves
+   * anything.
+   */
+  readonly upkeepTurns = new Semaphore(1);
+  readonly #drain: DrainFacts;
+  readonly #platform: RenewingPlatform;
+  readonly #broker: Broker;
+  readonly #limits: DrainLimits;
+  readonly #requestsBefore: number;
+  #queues: readonly QueueState[] = [];
+  #requestsToOpen = 0;
+  /** Requests of handlers, without those to the broker. */
+  #fetches = 0;
+  /** The hidden requests that the started jobs are assumed to make. See job_costs.ts. */
+  #hidden = 0;
+  #upkeep = 0;
+  #outside = 0;
+  #isBrokerCutOff = false;
+  #wasRedirected = false;
+  #isClosed = false;
+  /** The number of jobs that had started, and of requests, at the last renewal. */
+  #atRenewal = { started: 0, used: 0 };
+
+  /** @param spent The requests that other drains have used of this budget. */
+  constructor(
+    drain: DrainFacts,
+    platform: RenewingPlatform,
+    broker: Broker,
+    limits: DrainLimits,
+    spent: number,
+  ) {
+    // One connection stays free, so that leases can be renewed.
+    this.connections = new Semaphore(Math.max(1, platform.limits.connections - 1));
+    this.#drain = drain;
+    this.#platform = platform;
+    this.#broker = broker;
+    this.#limits = limits;
+    this.#requestsBefore = broker.requests - spent;
+    this.#outside = this.outside;
+    const { renewal } = platform;
+    if (renewal === undefined) return;
+    this.renewed = new RenewedLimits(renewal, limits.maxRequests);
+    renewal.onRenewed = () => {
+      this.renewed?.renewed(this.#queues, (queue) => drain.costsOf(queue));
+      this.#atRenewal = { started: drain.startedJobs, used: this.used };
+    };
+  }
+
+  opened(queues: readonly QueueState[]): void {
+    this.#queues = queues;
+    this.#requestsToOpen = this.#broker.requests;
+    this.isRemote = this.#broker.requests > 0;
+  }
+
+  /** Call when the drain is over. Code that a handler left running is no longer limited. */
+  close(): void {
+    this.#isClosed = true;
+    this.renewed = undefined;
+  }
+
+  // --- what is used, and what is left ---
+
+  /** Requests made so far, by the broker and by handlers. */
+  get used(): number {
+    return this.#broker.requests - this.#requestsBefore + this.#fetches;
+  }
+
+  /** The requests that the rest of the invocation has made, before the drain or beside it. */
+  get outside(): number {
+    return Math.max(this.#outside, (this.#platform.invocationRequests?.() ?? 0) - this.used);
+  }
+
+  /** The most requests of this drain, between two renewals if the host has those. */
+  get limit(): number {
+    const { maxRequests, requestsAfter = 0 } = this.#limits;
+    const ofInvocation = Math.max(maxRequests, this.#platform.limits.requests);
+    const { outside } = this;
+    // An invocation that has gone beyond its limit has a larger plan than Eddy was told.
+    return outside > ofInvocation
+      ? maxRequests
+      : Math.min(maxRequests, ofInvocation - requestsAfter - outside);
+  }
+
+  /** The limit to plan with. With renewals, jobs and requests wait instead. */
+  get plannedLimit(): number {
+    return this.renewed ? NEVER : this.limit;
+  }
+
+  /** The requests that plans treat as spent. */
+  get assumed(): number {
+    return this.used + this.#hidden + this.setAside;
+  }
+
+  /** The share of the requests that is used. 0 if requests to the broker are free. */
+  get usedShare(): number {
+    return this.isRemote ? this.assumed / Math.max(1, this.limit) : 0;
+  }
+
+  /** The requests that are left for handlers. */
+  get spare(): number {
+    return this.plannedLimit - this.keptForLeases() - this.assumed;
+  }
+
+  /** The requests that running handlers may still make. */
+  get promised(): number {
+    if (this.plannedLimit === NEVER) return 0;
+    let sum = 0;
+    for (const queue of this.#queues) sum += this.#drain.costsOf(queue).outstandingRequests(queue);
+    return sum;
+  }
+
+  has(count: number): boolean {
+    if (count === 0) return true;
+    // Declared requests are certain. Learned ones are a guess, which only decides what starts.
+    const used = this.used + (this.#limits.requestsPerJob ?? 0) * this.#drain.startedJobs;
+    return !this.#isBrokerCutOff && used + this.setAside + count <= this.plannedLimit;
+  }
+
+  /** True if each call of the broker uses a limited request. Over a WebSocket, only the connection does. */
+  get paysForCalls(): boolean {
+    return this.#broker.requests > this.#requestsToOpen && this.plannedLimit !== NEVER;
+  }
+
+  // --- what is kept back ---
+
+  /** Returns the requests for the last verdicts, if this queue claims and so many more handlers start. */
+  keptForVerdicts(claiming?: QueueState, starting = 0): number {
+    if (!this.isRemote) return 0;
+    let kept = this.#redirectMargin(starting);
+    for (const queue of this.#queues) {
+      if (queue !== claiming && queue.holdsNoLease) continue;
+      // A queue that has sent its last verdicts has spent a part of its reserve.
+      const hasSent = queue.unfinished === 0 && (queue.hasVerdictsInFlight || queue.failures > 0);
+      kept += VERDICT_REQUESTS - (hasSent && queue !== claiming && !queue.unansweredClaim ? 1 : 0);
+    }
+    return kept;
+  }
+
+  /** Returns the same with one more handler, and the requests that renew the leases until then. */
+  keptForLeases(claiming?: QueueState): number {
+    let kept = this.keptForVerdicts(claiming, 1);
+    // The first job always starts, or a small budget could never run one.
+    if (this.#drain.startedJobs === 0 || !this.paysForCalls) return kept;
+    const now = this.#platform.now();
+    const leftMs = this.#drain.time.workEndsAt - now;
+    for (const queue of this.#queues) {
+      const { options, limits, leases, claimSize, heldCount, isClaiming } = queue;
+      if (!options.renew || (heldCount === 0 && !isClaiming && queue !== claiming)) continue;
+      const ageMs = now - leases.reduce((first, { sentAt }) => Math.min(first, sentAt), now);
+      const jobMs = Math.max(claimSize.averageMs ?? 0, queue.longestCallMs(now));
+      // The reserve has room for the first, so quick jobs get all other requests.
+      kept += Math.max(0, renewalsFor(limits.leaseMs, ageMs, jobMs, leftMs) - 1);
+    }
+    return kept;
+  }
+
+  /** Returns the requests that a request of this kind has to leave. */
+  #keptFrom(kind: RequestKind): number {
+    if (kind === "verdicts") return 0;
+    if (kind === "renewal") return this.#queues.filter(({ holdsNoLease }) => !holdsNoLease).length;
+    if (kind === "work") return this.keptForVerdicts();
+    return this.keptForLeases() + (kind === "optional" && this.paysForCalls ? this.promised : 0);
+  }
+
+  /**
+   * Returns the requests to keep back for redirects, which only show in the response. Without them, the
+   * platform could refuse the last verdicts. The usual reserve covers one.
+   */
+  #redirectMargin(starting: number): number {
+    const { requestMeter, limits } = this.#platform;
+    if (requestMeter === undefined || !this.paysForCalls) return 0;
+    const slots = this.#queues.reduce((most, { options }) => Math.max(most, options.concurrency), 1);
+    const handlers = Math.min(slots, (this.#queues[0]?.worker.running ?? 0) + starting);
+    const inFlight = Math.min(this.#wasRedirected ? NEVER : handlers, limits.connections - 1);
+    return Math.min(Math.max(0, inFlight - 1), Math.floor(this.#limits.maxRequests / 10));
+  }
+
+  // --- the loop's requests ---
+
+  affords(request: RequestKind, queue: QueueState): boolean {
+    if (request === "renewal" && !this.paysForCalls) return !this.#isBrokerCutOff;
+    if (this.#isOverrun && request !== "claim" && request !== "optional") return true;
+    const costs = request === "claim" ? this.claimCosts(queue) : this.isRemote ? 1 : 0;
+    return this.has(costs + this.#keptFrom(request));
+  }
+
+  /**
+   * True if other users of the broker have taken the count beyond the budget, on a host that does not enforce
+   * it. Giving up the running jobs would then save nothing.
+   */
+  get #isOverrun(): boolean {
+    return this.used > this.#limits.maxRequests && this.#platform.limits.requests === NEVER;
+  }
+
+  /** A first claim may cost two requests: the broker may not know its script yet. */
+  claimCosts(queue: QueueState): number {
+    return !this.isRemote ? 0 : queue.claimSize.roundTripMs === undefined ? 2 : 1;
+  }
+
+  renewsLate(queue: QueueState, now: number): boolean {
+    if (!this.paysForCalls) return false;
+    const { leaseMs } = queue.limits;
+    // A job that has outlasted a lease may last as long as the drain.
+    const forMs = queue.longestCallMs(now) >= leaseMs ? this.#drain.time.workEndsAt - now : 0;
+    return this.spare - this.promised < 1 + forMs / (leaseMs * FIRST_RENEWAL_SHARE);
+  }
+
+  /** Spreads the tries that are left, so that the last one comes after a short outage. */
+  leastPauseMs(queue: QueueState, now: number): number {
+    if (!this.paysForCalls || !this.has(1)) return 0;
+    // A claim that is given up takes a request of its own.
+    let each = 0;
+    for (const { heldCount, unansweredClaim } of this.#queues)
+      each += (heldCount > 0 ? 1 : 0) + (unansweredClaim ? 1 : 0);
+    const tries = Math.floor((this.plannedLimit - this.assumed - this.promised) / Math.max(1, each));
+    const endsAt = Math.min(
+      this.#drain.time.overAt,
+      now + queue.limits.leaseMs,
+      ...queue.leases.map(({ deadline }) => deadline),
+    );
+    return Math.min(OUTAGE_MS / 2 ** Math.max(0, tries - 1), (endsAt - now) * 0.75);
+  }
+
+  /** Keeps this many requests from the loop until `work` has ended. */
+  async withSetAside<T>(requests: number, work: () => Promise<T>): Promise<T> {
+    this.setAside += requests;
+    try {
+      return await work();
+    } finally {
+      this.setAside -= requests;
+    }
+  }
+
+  /**
+   * Keeps requests back during one call of upkeep. Returns a function that ends this, or undefined if none
+   * are left.
+   *
+   * @param canWait True to refuse the call also if upkeep has used its share of the budget.
+   */
+  reserveForUpkeep(requests: number, canWait: boolean): (() => void) | undefined {
+    if (!this.isRemote) return () => {};
+    if (canWait && this.#upkeep >= this.limit * UPKEEP_SHARE) return undefined;
+    if (this.isAtLimit || !this.has(requests + this.#keptFrom("optional"))) return undefined;
+    const before = this.#broker.requests;
+    this.setAside += requests;
+    return () => {
+      // A call over an open socket is no request, and several calls may share one.
+      this.#upkeep += Math.min(requests, this.#broker.requests - before);
+      this.setAside = Math.max(0, this.setAside - requests);
+    };
+  }
+
+  // --- the handlers' requests ---
+
+  /** Call with the hidden requests of jobs that start. */
+  assumeHidden(requests: number): void {
+    this.#hidden += requests;
+    this.renewed?.reserve(requests);
+  }
+
+  /** Returns a promise if a handler's request has to wait until the host has renewed its limits. */
+  untilFetchFits(): Promise<void> | undefined {
+    // Each request in flight may still be redirected.
+    const margin = this.#wasRedirected ? this.#platform.limits.connections - 1 : 0;
+    return this.renewed?.lacks(1 + margin) ? this.renewed.ask() : undefined;
+  }
+
+  /** Counts a request of a handler, unless the broker does. Returns false if there is none left for it. */
+  takeFetch(isToBroker: boolean): boolean {
+    if (this.#isClosed) return true;
+    if (!isToBroker) this.renewed?.spend(1);
+    if (this.isAtLimit || !this.has(1 + (this.isSettled ? 0 : this.keptForVerdicts()))) return false;
+    if (!isToBroker) this.#fetches += 1;
+    return true;
+  }
+
+  get hasFetched(): boolean {
+    return this.#fetches > 0;
+  }
+
+  /** Counts a request that the runtime made to follow a redirect. */
+  countRedirect(): void {
+    this.#wasRedirected = true;
+    this.renewed?.spend(1);
+    this.#fetches += 1;
+  }
+
+  /**
+   * Call when the platform has refused a request.
+   *
+   * @param isToBroker True if it was the broker's. No more are sent then.
+   */
+  hitLimit(isToBroker = false): void {
+    this.#isBrokerCutOff ||= isToBroker;
+    if (this.isAtLimit) return;
+    this.renewed?.refused();
+    if (!this.renewed?.goesOn) this.renewed = undefined;
+    this.isAtLimit = this.renewed === undefined;
+    const started = this.#drain.startedJobs - this.#atRenewal.started;
+    // A single job that used everything says nothing about the others.
+    if (started < 2) return;
+    const perJob = (this.limit - this.used + this.#atRenewal.used) / (started - 1);
+    for (const costs of this.#queues.map((queue) => this.#drain.costsOf(queue)))
+      if (costs.started > 0) costs.assumeHidden(1.5 * perJob);
+  }
+}

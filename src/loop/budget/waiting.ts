@@ -1,0 +1,77 @@
+/**
+ * How long a drain waits for jobs that are not due yet, and how many polls it can afford meanwhile.
+ *
+ * @module
+ */
+import { awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
+import { NEVER, type QueueState } from "../state.ts";
+import type { DrainLimits } from "./planning.ts";
+import type { TimeBudget } from "./time_budget.ts";
+
+/** The share of the requests that polls of empty queues may use. */
+const POLLING_SHARE = 0.1;
+/**
+ * A job that only a person can help is put off this long, in milliseconds. A later drain cannot tell it from
+ * other delayed jobs, and waits if it is due soon. After a minute, it is due just as the next cron starts.
+ */
+const PUT_OFF_MS = 60_000;
+
+export class Waiting {
+  readonly #limits: DrainLimits;
+  readonly #time: TimeBudget;
+  #queues: readonly QueueState[] = [];
+  #isRemote = true;
+  /** Claims that brought no job, and polls of queues that are not open. */
+  #polls = 0;
+
+  constructor(limits: DrainLimits, time: TimeBudget) {
+    this.#limits = limits;
+    this.#time = time;
+  }
+
+  opened(queues: readonly QueueState[], isRemote: boolean): void {
+    this.#queues = queues;
+    this.#isRemote = isRemote;
+  }
+
+  get #maxWaitMs(): number {
+    const { maxWaitMs } = this.#limits;
+    return maxWaitMs && maxWaitMs + this.#time.extendedMs;
+  }
+
+  /** Returns when the queue's next job is due, if the drain may wait that long. */
+  awaitedAt(queue: QueueState): number | undefined {
+    const at = awaitedAt(queue, this.#limits.waitsForDelayed);
+    return at < this.#time.startedAt + this.#maxWaitMs ? at : undefined;
+  }
+
+  /** True if the drain would wait for a delayed job of a queue that is not open. */
+  waitsForDelay(leaseMs: number, dueInMs: number): boolean {
+    return isNear(dueInMs, leaseMs) && this.#waitsForDelayedIn(dueInMs);
+  }
+
+  /** The least delay for a job that only a person can help, so that the drain does not wait for it. */
+  get unawaitedDelayMs(): number {
+    return this.#waitsForDelayedIn(0) ? PUT_OFF_MS : 0;
+  }
+
+  #waitsForDelayedIn(ms: number): boolean {
+    return this.#limits.waitsForDelayed && this.#time.elapsedMs + ms < this.#maxWaitMs;
+  }
+
+  /** Returns when to poll a queue that was found empty, while the drain goes on for other jobs. */
+  nextPollAt(queue: QueueState, emptyPolls: number, now: number): number {
+    if (!this.#isRemote) return now + pollGapMs(queue, emptyPolls, false);
+    const mayPay = queue.dueInMs === 0 || this.mayPoll;
+    return Math.min(freePollAt(queue, now), mayPay ? now + pollGapMs(queue, emptyPolls, true) : NEVER);
+  }
+
+  /** True until polls of empty queues have used their share of the requests. */
+  get mayPoll(): boolean {
+    return this.#polls - this.#queues.length < this.#limits.maxRequests * POLLING_SHARE;
+  }
+
+  countPoll(): void {
+    this.#polls += 1;
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Opens a drain's queues again after a broker error. One queue tries at a time, so that an outage costs few
+ * requests.
+ *
+ * @module
+ */
+import type { Broker } from "../../broker.ts";
+import { BrokerError, BrokerRefusedError } from "../../errors.ts";
+import type { DrainBudget } from "../../loop/budget/budget.ts";
+import { leastRequests } from "../../loop/budget/planning.ts";
+import { OUTAGE_MS } from "../../loop/outage.ts";
+import type { Platform } from "../../platform.ts";
+import { Semaphore, sleep } from "../../util/async.ts";
+
+/** The first pause, in milliseconds. Each later one is about as long as the outage so far. */
+const FIRST_PAUSE_MS = 200;
+
+interface OpeningDeps {
+  readonly broker: Broker;
+  readonly platform: Platform;
+  readonly budget: DrainBudget;
+  readonly signal: AbortSignal | undefined;
+}
+
+export class OpeningRetries {
+  /** The requests that the retries have taken. */
+  requests = 0;
+  readonly #deps: OpeningDeps;
+  readonly #turns = new Semaphore(1);
+  #isClosed = false;
+  #endPause: (() => void) | undefined;
+
+  constructor(deps: OpeningDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns the result of `open`, or throws its last error. After that, no queue is tried again. */
+  readonly retry = async <T>(open: () => Promise<T>): Promise<T> => {
+    try {
+      return await open().catch((error: unknown) => {
+        if (!this.#mayPass(error)) throw error;
+        return this.#turns.run(() => this.#repeat(open, error), undefined, false);
+      });
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  };
+
+  close(): void {
+    this.#isClosed = true;
+    this.#endPause?.();
+  }
+
+  async #repeat<T>(open: () => Promise<T>, firstError: unknown): Promise<T> {
+    const { broker, platform, budget, signal } = this.#deps;
+    const { time, requests } = budget;
+    const since = platform.now();
+    let error = firstError;
+    for (let lastedMs = 0; lastedMs < OUTAGE_MS && this.#mayPass(error); lastedMs = platform.now() - since) {
+      const jitteredMs = Math.max(FIRST_PAUSE_MS, lastedMs) * (0.5 + platform.random());
+      const pauseMs = Math.ceil(Math.min(jitteredMs, OUTAGE_MS - lastedMs));
+      if (platform.now() + pauseMs >= time.workEndsAt) break;
+      await sleep(platform, pauseMs, signal, (end) => (this.#endPause = end));
+      const needed = leastRequests(broker.requests > 0) + requests.keptForLeases() + requests.promised;
+      if (!this.#mayPass(error) || !requests.has(needed)) break;
+      const before = broker.requests;
+      time.beginOpening();
+      try {
+        return await open();
+      } catch (next) {
+        error = next;
+      } finally {
+        this.requests += broker.requests - before;
+      }
+    }
+    throw error;
+  }
+
+  /** True if another try may succeed, and is still of use. */
+  #mayPass(error: unknown): boolean {
+    const { platform, signal } = this.#deps;
+    if (this.#isClosed || signal?.aborted || platform.requestMeter?.isLimitError(error)) return false;
+    return error instanceof BrokerError && !(error instanceof BrokerRefusedError);
+  }
+}
