@@ -25,6 +25,7 @@ import { harmless } from "../workers/console_log.ts";
 import { type CronOptions, cronRoute } from "./cron_route.ts";
 import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
 import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
+import { NestedDrains } from "./nested_drains.ts";
 import { apiToken, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
 import type { Partitions } from "./partition_options.ts";
 import { type PartitionedHost, partitionedHost, partitionRequired } from "./partitioned_host.ts";
@@ -38,6 +39,7 @@ export interface JobsMethods extends ProducerMethods, Pick<WorkMethods, "drain" 
   /**
    * Starts a drain that goes on after the response, and returns at once. A failure is logged, and leaves the
    * jobs in their queues. In a process, requests with the same `queues` share a drain, and each extends it.
+   * In a handler, it keeps to the time of the drain that runs the handler.
    */
   drainInBackground(options?: BackgroundOptions): void;
   /** Returns a route that drains, for a scheduler that sends `CRON_SECRET` as a Bearer token. */
@@ -96,7 +98,7 @@ const BACKGROUND = options({
 export function jobsOn<Own extends Host>(
   createHost: (settings: Settings) => Own,
   given: JobsOptions,
-  newContext: () => AsyncContext | undefined,
+  newContext: (name: string) => AsyncContext | undefined,
 ): JobsParts<Own> {
   // On a server, an unhandled rejection would end the process.
   const waitUntil = (work: Promise<unknown>): void => {
@@ -105,10 +107,11 @@ export function jobsOn<Own extends Host>(
       log("error", "Work that was given to waitUntil has failed", { error: describeThrown(error) });
     host.waitUntil(Promise.resolve(work).catch(report));
   };
-  const settings = resolveSettings(given, newContext, waitUntil);
+  const settings = resolveSettings(given, () => newContext("headers"), waitUntil);
   const seam: TestSeam = {};
   const { partitions } = settings;
-  const createWatched = (own: Settings): Own => watchedHost(createHost(own), own);
+  const nested = new NestedDrains(newContext("drain"));
+  const createWatched = (own: Settings): Own => nested.of(watchedHost(createHost(own), own));
   const partitioned = partitions && partitionedHost(createWatched, settings, partitions);
   const host = partitioned ?? createWatched(settings);
   const wakingAll = waking(settings, () => seam.host ?? host);

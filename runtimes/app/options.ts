@@ -16,7 +16,7 @@ import { InvalidOptionError } from "../../src/errors.ts";
 import type { PartitionOptions } from "../../src/partitions/list.ts";
 import type { AsyncContext, Platform } from "../../src/platform.ts";
 import { callable, flag, oneOf, options, validate } from "../../src/util/validate.ts";
-import { type BudgetOptions, JOB_COSTS } from "../../src/worker/drain/options.ts";
+import { BUDGET_LIMITS, type BudgetOptions, JOB_COSTS } from "../../src/worker/drain/options.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { withListener } from "../../src/worker/listeners.ts";
 import {
@@ -96,8 +96,11 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
   readonly streamSecret?: string | undefined;
   /** The plan of your Cloudflare account. Default `"free"`. */
   readonly plan?: WorkersPlan;
-  /** The costs of one job. They hold for crons, `drain`, `drainInBackground` and Durable Objects. */
-  readonly budget?: Pick<BudgetOptions, "cpuMsPerJob" | "requestsPerJob">;
+  /**
+   * The most jobs of a drain, and the costs of one. They hold for crons, `drain`, `drainInBackground` and each
+   * event of a Durable Object.
+   */
+  readonly budget?: Pick<BudgetOptions, "maxJobs" | "cpuMsPerJob" | "requestsPerJob">;
   /**
    * On Cloudflare Workers, `false` removes Eddy's wrapper from the global `fetch`. Drains then count only
    * `job.fetch`. Default `true`.
@@ -161,7 +164,7 @@ export function resolveSettings(
     ),
     streamSecret: v.optional(v.string("a text")),
     plan: v.optional(oneOf(["free", "paid"])),
-    budget: v.optional(options(JOB_COSTS)),
+    budget: v.optional(options({ maxJobs: BUDGET_LIMITS.maxJobs, ...JOB_COSTS })),
     patchFetch: v.optional(flag),
     timelines: v.optional(v.array(v.string("a timeline's name"), "a list of timelines")),
   });

@@ -70,13 +70,10 @@ export function partitionedHost<Own extends Host>(
       isBackground = false,
     ): Promise<DrainReport> => {
       const platform = base.platform();
-      const report = await drainPartitions(
-        names,
-        admit,
-        (name, via) => run(hostOf(name), via),
-        platform,
-        budget,
-      );
+      const report = await drainPartitions(names, admit, (name, via) => run(hostOf(name), via), platform, {
+        ...settings.budget,
+        ...budget,
+      });
       // Only this report shows that a partition had no turn.
       if (report.nextDueMs === 0) settings.waker?.drained(platform, undefined, report, { isBackground });
       return report;

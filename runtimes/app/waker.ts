@@ -135,6 +135,7 @@ export class Waker {
           mostRequests < Infinity ? { ...deps, budget: { ...budget, maxRequests: mostRequests } } : deps,
           {
             ...host,
+            requestsAfter: WAKE_REQUESTS,
             ...(!knowsDueTimes && { countsLeft: true }),
             onStart(given) {
               poll = given;

@@ -24,7 +24,7 @@ export function workersJobs(
       return workersHost(settings, connectUrl);
     },
     options,
-    () => envContext("headers"),
+    envContext,
   );
   if (!parts.settings.patchFetch) unpatchFetch();
   partsByJobs.set(parts.jobs, parts);

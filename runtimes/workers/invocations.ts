@@ -15,6 +15,7 @@ import { survey } from "../../src/worker/drain/survey.ts";
 import { consoleLog } from "./console_log.ts";
 import type { ConsumerObjectStub } from "./consumer_object.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
+import { invocationCount } from "./invocation_requests.ts";
 import { type WorkersPlan, type WorkersTrigger, workersLimits } from "./limits.ts";
 import { workersPlatform } from "./platform.ts";
 import type { InvocationContext } from "./types.ts";
@@ -61,13 +62,12 @@ export class Invocations<Env> {
 
   platform(ctx: InvocationContext, trigger: WorkersTrigger): Platform {
     const { plan = "free", limits, consumer } = this.#options;
-    if (consumer === undefined) return workersPlatform({ ctx, trigger, plan, limits });
     const { requests } = workersLimits(plan, trigger, limits);
-    return workersPlatform({
-      ctx,
-      trigger,
-      plan,
-      limits: { ...limits, requests: Math.max(1, requests - POKE_REQUESTS) },
+    const own = consumer ? { ...limits, requests: Math.max(1, requests - POKE_REQUESTS) } : limits;
+    const count = invocationCount();
+    return Object.freeze({
+      ...workersPlatform({ ctx, trigger, plan, limits: own }),
+      invocationRequests: () => count.made,
     });
   }
 
@@ -78,7 +78,14 @@ export class Invocations<Env> {
    */
   async withBroker<T>(env: Env, platform: Platform, work: (broker: Broker) => Promise<T>): Promise<T> {
     const broker = await this.#connect(env, platform);
-    return await closeAfter(broker, platform, () => work(broker));
+    const count = invocationCount();
+    const others = count.made - broker.requests;
+    try {
+      return await closeAfter(broker, platform, () => work(broker));
+    } finally {
+      // The wrapper of `fetch` sees no sockets, and may be turned off.
+      count.made = Math.max(count.made, others + broker.requests);
+    }
   }
 
   async #connect(env: Env, platform: Platform): Promise<Broker> {

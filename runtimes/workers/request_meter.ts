@@ -1,5 +1,5 @@
 /**
- * Lets drains count the calls of the global `fetch` that their handlers make.
+ * Lets drains count the calls of the global `fetch` that their handlers and their invocation make.
  *
  * Many invocations share an isolate, so a call has to be traced to its handler.
  *
@@ -8,6 +8,7 @@
 
 import type { FetchInterceptor, RequestMeter } from "../../src/platform.ts";
 import { envContext } from "./env_context.ts";
+import { invocationCount } from "./invocation_requests.ts";
 
 const LIMIT_MESSAGE = /Too many (subrequests|API requests by single worker)/i;
 /** SDKs wrap errors. Causes are followed to this depth. */
@@ -23,7 +24,10 @@ const unpatched = globalThis.fetch;
 let isCounting = true;
 const patched = new Proxy(unpatched, {
   apply(original, self, args: Parameters<typeof fetch>): Promise<Response> {
-    const send = (...request: unknown[]): Promise<Response> => Reflect.apply(original, self, request);
+    const send = (...request: unknown[]): Promise<Response> => {
+      if (isCounting) invocationCount().made += 1;
+      return Reflect.apply(original, self, request);
+    };
     const interceptor = isCounting ? currentInterceptor() : undefined;
     return interceptor?.(send, ...args) ?? send(...args);
   },
