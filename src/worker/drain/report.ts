@@ -8,7 +8,7 @@ import { type Broker, offers, type QueueSizes, supports } from "../../broker.ts"
 import { ENDLESS } from "../../job/paused_keys/store.ts";
 import type { DrainEnd } from "../../job/running/job_budget.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
-import { isRateLimited } from "../../loop/polling.ts";
+import { isRateLimited, mayHaveKeyRate } from "../../loop/polling.ts";
 import type { QueueState } from "../../loop/state.ts";
 import type { Platform } from "../../platform.ts";
 import { settledWithin, withDeadline } from "../../util/async.ts";
@@ -119,7 +119,7 @@ export async function buildReport(
     ...totals(loop.queueEvents),
     requests: budget.requests.used,
     ms: Math.floor(budget.time.elapsedMs),
-    stopped: early ?? whyNothingCame(opened, sizes),
+    stopped: early ?? whyNothingCame(opened, sizes, platform.wallNow()),
     ...(early === "time" && leftMs > 0 && jobMs > leftMs && { noRoomFor: { jobMs, leftMs } }),
     ...leftIn(sizes && [...sizes, { ready: 0, delayed: idle.delayed, held: 0 }]),
     nextDueMs: platform.wallNow() + dueInMs < NEVER_DUE_AT ? dueInMs : null,
@@ -173,13 +173,23 @@ function leftIn(
 }
 
 /** Returns why the last claims brought no job. */
-function whyNothingCame(queues: readonly QueueState[], sizes: readonly QueueSizes[] | undefined): DrainEnd {
+function whyNothingCame(
+  queues: readonly QueueState[],
+  sizes: readonly QueueSizes[] | undefined,
+  now: number,
+): DrainEnd {
   // A claim came back empty although something was due, so the broker could not hand it out.
   const isLocked = queues.some(({ wasEmpty, dueInMs }) => wasEmpty && dueInMs === 0);
   if (sizes === undefined) return isLocked || queues.some(isRateLimited) ? "limits" : "empty";
   const ready = sizes.filter((queue) => queue.ready > 0);
   if (ready.length > 0 && ready.every(({ paused }) => paused)) return "paused";
-  return ready.some(({ paused, rules }) => !paused && (isLocked || rules !== undefined)) ? "limits" : "empty";
+  const isLimited = (queue: QueueState, index: number): boolean => {
+    const { ready, paused, rules, waiting } = sizes[index] as QueueSizes;
+    // A key that is paused until a resume is never due.
+    const waitsForKey = waiting !== undefined && mayHaveKeyRate(queue) && now + queue.dueInMs < NEVER_DUE_AT;
+    return ready > 0 && !paused && (isLocked || rules !== undefined || isRateLimited(queue) || waitsForKey);
+  };
+  return queues.some(isLimited) ? "limits" : "empty";
 }
 
 /** Where verdicts travel beside the claims, the last claim may not have known of a retry. */

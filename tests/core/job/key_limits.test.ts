@@ -154,3 +154,9 @@ test.each([
   expect(await run()).toMatchObject({ acked: 1, stopped: "empty", ms: 0 });
   expect(s.calls.filter((verb) => verb === "limitedKeys")).toHaveLength(questions);
 });
+
+test.each([60, 5, 1])("a drain that leaves jobs behind a key's rate of %i a minute says so", async (rate) => {
+  const { s, run } = await limited(rate);
+  await s.producer.enqueueMany(calls, ofKey("a", 100));
+  expect(await run({ maxTime: "50s" })).toMatchObject({ stopped: "limits" });
+});
