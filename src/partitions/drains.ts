@@ -7,10 +7,11 @@
  * @module
  */
 
-import { BrokerError } from "../errors.ts";
+import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import { NOTHING_SPENT } from "../loop/budget/planning.ts";
+import { OUTAGE_MS } from "../loop/outage.ts";
 import type { Platform } from "../platform.ts";
-import { withDeadline } from "../util/async.ts";
+import { sleep, withDeadline } from "../util/async.ts";
 import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../worker/drain/drain.ts";
 import { DRAIN_COUNTS, drainCounts } from "../worker/history/entries.ts";
 import type { Admit } from "./admission.ts";
@@ -28,6 +29,8 @@ const LEAST_REQUESTS = 12;
  * each.
  */
 const FAILED_CHECK_REQUESTS = 4;
+/** The pauses before a failed check is repeated, in milliseconds. */
+const CHECK_PAUSES_MS = [200, OUTAGE_MS];
 
 /**
  * Calls `run` for each partition that the budget has room for, and adds up the reports.
@@ -83,14 +86,25 @@ export async function drainPartitions(
       else if (requests > 0 && maxRequests - requests < LEAST_REQUESTS) usedUp = "requests";
     }
   };
+  /** Admits a partition, and outlasts a short outage. Returns the requests of the last try. */
+  const check = async (name: string, withinMs: number): Promise<number> => {
+    for (let tries = 0; ; tries += 1) {
+      try {
+        return await admit(name);
+      } catch (error) {
+        if (!(error instanceof BrokerError)) throw error;
+        requests += FAILED_CHECK_REQUESTS;
+        const pauseMs = CHECK_PAUSES_MS[tries] ?? Infinity;
+        if (error instanceof BrokerRefusedError || 2 * pauseMs >= withinMs) throw error;
+        await sleep(platform, pauseMs);
+      }
+    }
+  };
   const take = async (name: string): Promise<void> => {
     try {
-      const checking = admit(name).catch((error) => {
-        if (error instanceof BrokerError) requests += FAILED_CHECK_REQUESTS;
-        throw error;
-      });
       // A partition that hangs must leave time for those after it.
       const ms = waiting.length > 0 ? Math.ceil(leftMs() / 2) : leftMs();
+      const checking = check(name, ms);
       const late = (): Error => {
         missed = "time";
         const had = `the budget had only ${Math.max(0, ms)} ms for it, and its broker did not answer`;

@@ -6,7 +6,6 @@
 import type { LogSink } from "../../log.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
 import type { DrainLimits, Resource } from "../../loop/budget/planning.ts";
-import type { QueueState } from "../../loop/state.ts";
 import type { Platform } from "../../platform.ts";
 import { ignoreRejection } from "../../util/async.ts";
 
@@ -34,16 +33,19 @@ export class BudgetWarnings {
     this.#calls += 1;
   };
 
-  /** Call when the loop has stopped. Never throws. */
-  report(log: LogSink, queues: readonly QueueState[]): void {
-    const { requests, startedJobs } = this.#deps.budget;
-    const isCrowdedOut = startedJobs === 0 && requests.limit < this.#deps.limits.maxRequests;
+  /**
+   * Call when the loop has stopped. Never throws.
+   *
+   * @param isCrowdedOut True if the invocation had too few requests left to open a queue.
+   */
+  report(log: LogSink, isCrowdedOut: boolean): void {
+    const { requests } = this.#deps.budget;
     try {
       if (this.#first !== undefined) {
         const { queue, lacked } = this.#first;
         const what = `The drain ran out of ${lacked} and cut a job short, so its work may repeat`;
         ignoreRejection(log("warn", `${what}. ${this.#cure(lacked)}`, { queue, handlers: this.#calls }));
-      } else if (isCrowdedOut && queues.some(({ stoppedTaking }) => stoppedTaking === "requests")) {
+      } else if (isCrowdedOut) {
         const what = `The drain started no job, because its invocation had made ${requests.outside} other requests`;
         ignoreRejection(log("warn", `${what}. Move that work into a job. ${LARGER_PLAN}`, {}));
       }

@@ -22,7 +22,7 @@ import { keepMemos, recallMemos } from "./local_memos.ts";
 import { OpeningRetries } from "./opening_retries.ts";
 import { type DrainDeps, type HostOptions, resolveDrainOptions } from "./options.ts";
 import { buildReport, type DrainReport, recordEnd } from "./report.ts";
-import { Turns } from "./turns.ts";
+import { REQUESTS_PER_QUEUE, Turns } from "./turns.ts";
 
 export type { DrainEnd } from "../../job/running/job_budget.ts";
 export type { BudgetOptions, DrainDeps, HostOptions } from "./options.ts";
@@ -127,7 +127,8 @@ async function openAndDrain(
   if (remembers) recallMemos(queues, budget);
   const idle = new IdleQueues(loopDeps, loop);
   await idle.start();
-  const turns = new Turns(loopDeps, loop, idle.wanted);
+  const isCrowdedOut = budget.requests.limit < Math.min(limits.maxRequests, REQUESTS_PER_QUEUE);
+  const turns = new Turns(loopDeps, loop, isCrowdedOut ? [] : idle.wanted);
   const moreRequests = await turns.openFirst(limits.maxJobs, spent.requests);
   budget.opened(loop.state.queues, moreRequests - opening.requests);
   budget.whole.choose(loop.state.queues, () => platform.random());
@@ -168,7 +169,7 @@ async function openAndDrain(
   });
   opening.close();
   keepMemos(queues, budget, loop.state.queues);
-  if (log) loop.state.apart(() => warnings.report(log, loop.state.queues));
+  if (log) loop.state.apart(() => warnings.report(log, isCrowdedOut));
   if (drain.failure !== undefined) throw drain.failure;
   await turns.passOn();
   if (turns.failure !== undefined) throw turns.failure;

@@ -17,7 +17,7 @@ import { openQueue, type WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
 
 /** A drain begins with one queue for each ten requests of its budget. */
-const REQUESTS_PER_QUEUE = 10;
+export const REQUESTS_PER_QUEUE = 10;
 /** The requests to expect for storing a queue's changed schedules, or for enqueuing their jobs. */
 const SCHEDULE_REQUESTS = 4;
 /** The most queues that a memo names. */

@@ -1,0 +1,162 @@
+/** Tests that a drain starts only the jobs that it can finish, and says so if it could not. */
+import { describe, expect, test } from "bun:test";
+import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { seededRandom } from "../../../runtimes/simulated.ts";
+import { drained } from "../../support/draining.ts";
+import { noStrayRejections, World } from "../../support/world.ts";
+
+noStrayRejections();
+
+const NO_MEMO = { lacks: ["exchange", "memo"], counts: false };
+const BROKERS = [
+  ["with memos", {}],
+  ["without memos", NO_MEMO],
+];
+
+function newWorld(broker = {}, seed = 1) {
+  const fetch = () => world.platform.sleep(20).then(() => new Response());
+  const world = new World({ ...broker, roundTripMs: 4, simulated: { fetch, seed } });
+  return world;
+}
+
+async function call(job, times) {
+  for (let index = 0; index < times; index++) await job.fetch("http://127.0.0.1/");
+}
+
+/** Runs drains a minute apart. If `queues` is a function, each is like a new process. */
+async function crons(world, queues, budget, count) {
+  const [reports, warnings] = [[], []];
+  const log = (_, message) => void (message.startsWith("The drain") && warnings.push(message));
+  for (let cron = 0; cron < count; cron++) {
+    const jobs = createJobs({ queues: typeof queues === "function" ? queues() : queues, log });
+    reports.push(await drained(world, jobs.worker(), { budget }));
+    await world.platform.pass(60_000);
+  }
+  const sum = (name) => reports.reduce((total, report) => total + report[name], 0);
+  return { reports, warnings, ended: sum("acked"), cutShort: sum("jobs") - sum("acked") };
+}
+
+describe.each(BROKERS)("on a broker %s", (_, broker) => {
+  const TIMES = {
+    "0.7 s, and every sixth 9 s": (number) => (number % 6 === 5 ? 9_000 : 700),
+    "1 to 8 s": (_, random) => 1_000 + 7_000 * random(),
+  };
+  // The last column has the jobs that 0.6.0 ended.
+  test.each([
+    ["0.7 s, and every sixth 9 s", 1, 184],
+    ["0.7 s, and every sixth 9 s", 10, 1_840],
+    ["1 to 8 s", 1, 81],
+    ["1 to 8 s", 10, 826],
+  ])("jobs of %s in %d slots are not cut off", async (times, concurrency, endedBefore) => {
+    const world = newWorld(broker);
+    const random = seededRandom(1);
+    const ids = await world.add(250 * concurrency);
+    const ms = new Map(ids.map((id, number) => [id, TIMES[times](number, random)]));
+    const work = queue("work").handle(({ id }) => world.platform.sleep(ms.get(id)), { concurrency });
+    const { ended, cutShort } = await crons(world, [work], { maxMs: 50_000 }, 8);
+    console.log(`${times}, ${concurrency} slots: ${ended} ended, ${cutShort} cut off`);
+    expect(cutShort).toBeLessThanOrEqual(ended / 100);
+    expect(ended).toBeGreaterThanOrEqual(0.85 * endedBefore);
+  });
+
+  test.each([
+    ["time", { maxMs: 50_000 }, (world, _, cost) => world.platform.sleep(1_000 * cost)],
+    ["requests", { maxRequests: 50 }, (_, job, cost) => call(job, cost)],
+  ])("one job that takes nearly all %s slows only the next drains", async (_, budget, spend) => {
+    const endedAfter = async (firstCost) => {
+      const world = newWorld(broker);
+      await world.add(1_000);
+      const work = queue("work").handle((job) => spend(world, job, job.id === "job0" ? firstCost : 1));
+      return (await crons(world, [work], budget, 18)).reports.map(({ acked }) => acked);
+    };
+    const [usual, slowed] = [await endedAfter(1), await endedAfter(40)];
+    // Half of the budget is held back, and the claims have to grow again.
+    expect(slowed[1]).toBeWithin(usual[1] / 4, usual[1]);
+    expect(slowed.at(-1)).toBe(usual.at(-1));
+  });
+
+  test("a batch with uneven requests shrinks to what the drain can finish", async () => {
+    const world = newWorld(broker);
+    await world.add(200);
+    const work = queue("work").handleBatch(
+      async (batch) => {
+        for (const job of batch) await call(job, /[49]$/.test(job.id) ? 5 : 1);
+      },
+      { batchSize: 50 },
+    );
+    const { ended, cutShort } = await crons(world, [work], { maxRequests: 50 }, 11);
+    expect([ended, cutShort]).toEqual([200, 0]);
+  });
+
+  test("costly jobs get their turn beside a backlog of cheap ones, also in new processes", async () => {
+    const world = newWorld(broker);
+    await world.add(2_000, {}, "cheap");
+    await world.add(3, {}, "costly");
+    const options = { concurrency: 10, maxAttempts: 1 };
+    const queues = () => [
+      queue("cheap").handle((job) => call(job, 1), options),
+      queue("costly").handle((job) => call(job, 35), options),
+    ];
+    await crons(world, queues, { maxRequests: 50 }, 30);
+    expect(await world.sizes("costly")).toMatchObject({ ready: 0, delayed: 0, dead: 0 });
+    expect(await world.sizes("cheap")).toMatchObject({ dead: 0 });
+  });
+
+  test("jobs that fit no drain become dead letters, also in new processes", async () => {
+    const world = newWorld(broker);
+    await world.add(3);
+    const queues = () => [queue("work").handle((job) => call(job, 60), { concurrency: 10, maxAttempts: 1 })];
+    await crons(world, queues, { maxRequests: 50 }, 8);
+    expect(await world.sizes()).toMatchObject({ ready: 0, dead: 3 });
+  });
+
+  test("jobs without requests get all slots once the first have ended", async () => {
+    const world = newWorld(broker);
+    await world.add(200);
+    const work = queue("work").handle(world.takes(1_000), { concurrency: 40 });
+    const { reports } = await crons(world, [work], { maxRequests: 50, maxJobs: 40 }, 2);
+    expect(reports.map(({ acked, ms }) => `${acked} in ${Math.round(ms / 1_000)} s`)).toEqual([
+      "40 in 2 s",
+      "40 in 1 s",
+    ]);
+  });
+});
+
+test.each([50, 10_000])(
+  "without memos and with %d requests, no job runs alone by chance",
+  async (maxRequests) => {
+    for (let seed = 1; seed <= 30; seed++) {
+      const world = newWorld(NO_MEMO, seed);
+      await world.add(2);
+      const work = queue("work").handle(world.takes(1_000), { concurrency: 4 });
+      const { reports, ended } = await crons(world, [work], { maxRequests }, 1);
+      expect([ended, Math.round(reports[0].ms / 1_000)]).toEqual([2, 1]);
+    }
+  },
+);
+
+describe("a drain that cuts jobs short", () => {
+  test.each([
+    ["budget.maxTime, which is 5000 ms", { maxMs: 5_000 }, (world) => world.platform.sleep(9_000)],
+    ["budget.maxRequests, which is 50", { maxRequests: 50 }, (_, job) => call(job, 30)],
+  ])("warns once, and names %s", async (setting, budget, spend) => {
+    const world = newWorld();
+    await world.add(3);
+    const work = queue("work").handle((job) => spend(world, job), { concurrency: 3 });
+    const { cutShort, warnings } = await crons(world, [work], budget, 1);
+    expect([cutShort, warnings]).toEqual([3, [expect.stringContaining(setting)]]);
+  });
+
+  test("does not warn of a run that stops between two steps", async () => {
+    const world = newWorld();
+    await world.add(1);
+    const work = queue("work").workflow(async (run) => {
+      for (const name of "abc") await run.step(name, () => world.platform.sleep(3_000));
+    });
+    expect(await crons(world, [work], { maxMs: 5_000 }, 3)).toMatchObject({
+      ended: 1,
+      cutShort: 2,
+      warnings: [],
+    });
+  });
+});
