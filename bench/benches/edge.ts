@@ -62,7 +62,7 @@ async function runCase(context: Context, one: Case, broker: EdgeBroker, bare: st
   await using stack = new AsyncDisposableStack();
   const { folder } = stack.adopt(new Scratch(), (scratch) => scratch.remove());
   const { entry = "app.js", hasCredentials, bar } = one;
-  const hasNats = broker.flags.includes("nodejs_compat");
+  const hasNats = NATS.includes(one);
   const start = async (file: string, checkout: string, variables = broker.variables, requests = 0) => {
     const script = join(folder, `${crypto.randomUUID()}.js`);
     await bundle({ entry: file, checkout, hasNats, outfile: script });

@@ -2,7 +2,7 @@
  * Compares the rate of plain jobs with that of an earlier commit. Prints the medians of runs that take turns, and
  * the quartiles of their ratios.
  *
- * `bun bench/programs/plain_release.ts COMMIT [rounds]`
+ * `bun bench/programs/plain_release.ts COMMIT [rounds] [worker|drain]`. A drain has the paid plan's requests.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { median, quantile, written } from "../support/figures.ts";
 import { newDatabase, Scratch } from "../support/servers.ts";
 
 const JOBS = 10_000;
-const [commit = "2f20e1ae", rounds = "15"] = process.argv.slice(2);
+const [commit = "23faddf0", rounds = "15", way = "worker"] = process.argv.slice(2);
 
 /** Jobs per second of the clock, and of this process's CPU time. */
 type Rates = Readonly<Record<"clock" | "CPU", number>>;
@@ -30,11 +30,13 @@ async function measure(root: string, url: string): Promise<Rates> {
   const done = Promise.withResolvers<void>();
   let left = JOBS;
   const handler = queue.handle(() => void (--left === 0 && done.resolve()), { concurrency: 16 });
+  const { createJobs } = await import(`${root}/runtimes/app/mod.ts`);
+  const jobs = createJobs({ queues: [handler], broker: () => broker, log() {} });
   const [startedAt, usage] = [performance.now(), process.cpuUsage()];
-  const worker = await eddy.startWorker(eddy.defineWorker({ queues: [handler] }), { broker, platform });
-  await done.promise;
+  const running = way === "drain" ? jobs.drain({ budget: { maxRequests: 10_000 } }) : jobs.start();
+  await running.then(() => done.promise);
   const [ms, { user, system }] = [performance.now() - startedAt, process.cpuUsage(usage)];
-  await worker.stop();
+  await jobs.close();
   return { clock: (1e3 * JOBS) / ms, CPU: (1e6 * JOBS) / (user + system) };
 }
 
