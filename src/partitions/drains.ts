@@ -54,6 +54,7 @@ export async function drainPartitions(
   const reports: DrainReport[] = [];
   const failures: unknown[] = [];
   const waiting = [...names];
+  const sharedPausesMs = [...CHECK_PAUSES_MS];
   let requests = 0;
   let usedUp: DrainEnd | undefined;
   let missed: DrainEnd | undefined;
@@ -88,13 +89,15 @@ export async function drainPartitions(
   };
   /** Admits a partition, and outlasts a short outage. Returns the requests of the last try. */
   const check = async (name: string, withinMs: number): Promise<number> => {
-    for (let tries = 0; ; tries += 1) {
+    // Partitions that are down must not use up the turns of the others.
+    const pausesMs = takesTurns ? sharedPausesMs : [...CHECK_PAUSES_MS];
+    for (;;) {
       try {
         return await admit(name);
       } catch (error) {
         if (!(error instanceof BrokerError)) throw error;
         requests += FAILED_CHECK_REQUESTS;
-        const pauseMs = CHECK_PAUSES_MS[tries] ?? Infinity;
+        const pauseMs = pausesMs.shift() ?? Infinity;
         if (error instanceof BrokerRefusedError || 2 * pauseMs >= withinMs) throw error;
         await sleep(platform, pauseMs);
       }

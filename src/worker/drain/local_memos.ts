@@ -7,12 +7,12 @@ import type { WorkerQueue } from "../../define/worker.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
 import type { QueueState } from "../../loop/state.ts";
 
-const memos = new WeakMap<WorkerQueue["handler"], string>();
+const memos = new WeakMap<WorkerQueue["handler"]["callback"], string>();
 
 /** Call before a drain opens its queues. */
 export function recallMemos(queues: readonly WorkerQueue[], budget: DrainBudget): void {
   if (budget.hasMemo) return;
-  for (const { handler } of queues) budget.localMemos.set(handler.queue.name, memos.get(handler));
+  for (const { handler } of queues) budget.localMemos.set(handler.queue.name, memos.get(handler.callback));
 }
 
 /** Call when its loop has stopped. */
@@ -25,6 +25,6 @@ export function keepMemos(
   for (const { handler } of queues) {
     const queue = opened.find(({ name }) => name === handler.queue.name);
     const memo = queue && budget.nextMemo(queue);
-    if (memo !== undefined) memos.set(handler, memo);
+    if (memo !== undefined) memos.set(handler.callback, memo);
   }
 }

@@ -77,6 +77,13 @@ test("the requests to partitions that are down count", async () => {
   }
 });
 
+test("the first checks of partitions outlast an outage of three seconds", async () => {
+  const { end } = await drainBeside(1, { maxMs: 120_000 }, async (platform) => {
+    if (platform.now() < 3_000) throw new BrokerError("memory", "open", "down");
+  });
+  expect(end).toMatchObject({ acked: 2_000 });
+});
+
 test("partitions that hang leave time for the others' turns", async () => {
   for (const seed of SEEDS) {
     const { jobs } = await drainBeside(seed, { maxMs: 5_000, maxJobs: 50 }, (platform) =>

@@ -40,7 +40,8 @@ test("an awaited drain runs the whole chain itself", async () => {
 
 test("the maxJobs of createJobs holds for all partitions together, unless a drain has its own", async () => {
   const work = queue("work").handle(() => {});
-  const partitions = { a: () => new MemoryBroker(), b: () => new MemoryBroker() };
+  const clock = { now: Date.now, wallNow: Date.now };
+  const partitions = { a: () => new MemoryBroker(clock), b: () => new MemoryBroker(clock) };
   const jobs = createJobs({ queues: [work], partitions, budget: { maxJobs: 3 }, log() {} });
   await using _ = { [Symbol.asyncDispose]: jobs.close };
   for (const partition of jobs.partitions) await partition.enqueueMany(work, Array(10).fill({ body: 0 }));
