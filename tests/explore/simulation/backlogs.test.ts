@@ -52,7 +52,7 @@ test.each(["error", "replyLost"])(
         kind,
         nth,
       };
-      const { violation } = await play({ ...busy, faults: [fault] });
+      const { violation } = await play({ ...busy, faults: [{ ...fault, keepsContract: true }] });
       if (violation) broken.push(`request ${nth}: ${violation.message}`);
     }
     expect(broken).toEqual([]);

@@ -125,6 +125,7 @@ function outage(dice: Dice, { startMs, everyMs, maxMs }: CronPlan): FaultPlan {
     whose: `cron${drain}`,
     verbs: "all",
     chance: 1,
+    keepsContract: true,
     ms: 0,
     kind: "error",
     toMs: bornAt + maxMs,

@@ -41,10 +41,13 @@ export interface LinkOptions {
 /** A new promise each time. A shared one would keep all its listeners in memory. */
 const never = () => new Promise<never>(() => {});
 
-const ERRORS = [
+const BROKER_ERRORS = [
   () => new BrokerError("simulated", "any", "The network is unreachable"),
   () => new BrokerError("simulated", "any", "It answered 429"),
   () => new BrokerError("simulated", "any", "It answered 502"),
+] as const;
+const ERRORS = [
+  ...BROKER_ERRORS,
   () => new SyntaxError("Unexpected token < in an answer"),
   () => new TypeError("an answer without results"),
   () => "a text instead of an error",
@@ -142,10 +145,11 @@ export class SimulatedLink implements Broker {
     const nth = this.#sent;
     const fault = this.#strikes(verb);
     const kind = fault?.kind;
+    const errors = fault?.keepsContract ? BROKER_ERRORS : ERRORS;
     if (fault !== undefined) this.struckAt.push(base.now());
     trace(() => `${machine.label} -> #${nth} ${verb} ${what()}${kind === undefined ? "" : ` [${kind}]`}`);
     if (kind === "throws") {
-      const error = this.#dice.pick(ERRORS)();
+      const error = this.#dice.pick(errors)();
       failed?.(error);
       throw error;
     }
@@ -166,7 +170,7 @@ export class SimulatedLink implements Broker {
       };
       if (kind === "hangs" || kind === "cut") return;
       if (kind === "lost" || kind === "error") {
-        base.setTimer(there, () => fail(this.#dice.pick(ERRORS)()));
+        base.setTimer(there, () => fail(this.#dice.pick(errors)()));
         return;
       }
       if (kind === "refused") {
@@ -183,7 +187,7 @@ export class SimulatedLink implements Broker {
         if (kind === "slow") late.count -= 1;
         Promise.resolve(act()).then((value) => {
           if (kind === "hangsAfter") return;
-          if (kind === "replyLost") return fail(this.#dice.pick(ERRORS)());
+          if (kind === "replyLost") return fail(this.#dice.pick(errors)());
           machine.arrives(back, () => {
             trace(() => `${machine.label} <- #${nth} ${verb} ${shown(value)}`);
             answered?.(value);

@@ -209,6 +209,8 @@ export interface FaultPlan {
   readonly verbs: readonly LinkVerb[] | "all";
   /** Limits the fault to the request with this number, counted from 1 on each machine. */
   readonly nth?: number;
+  /** True if each error is a `BrokerError`, as the port demands. By default, adapters throw anything. */
+  readonly keepsContract?: boolean;
   /** The probability of the fault. */
   readonly chance: number;
   readonly kind: FaultKind;
