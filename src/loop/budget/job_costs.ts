@@ -48,6 +48,8 @@ export class JobCosts {
   #average: number | undefined;
   /** The most that an ended call has cost in this drain. */
   readonly #peak = { ms: 0, requests: 0 };
+  /** The same for each job of a call. No batch can shrink below one job. */
+  readonly #peakPerJob = { ms: 0, requests: 0 };
 
   constructor(memo: string | undefined, limits: DrainLimits) {
     this.#limits = limits;
@@ -71,8 +73,10 @@ export class JobCosts {
   plannedMs(queue: QueueState, runningMs: number): CallCost {
     const peak = Math.max(this.#peak.ms, this.earlier?.peak?.ms ?? 0, runningMs);
     const { ownAverageMs } = queue.claimSize;
+    const { maxMs } = this.#limits;
+    const jobMs = Math.min(this.#peakPerJob.ms, maxMs * PEAK_SHARE.job);
     return {
-      first: Math.max(ownAverageMs ?? 0, capped(peak, this.#limits.maxMs, queue)),
+      first: Math.max(ownAverageMs ?? 0, jobMs, capped(peak, maxMs, queue)),
       further: BATCH_SLOWDOWN * (ownAverageMs ?? this.earlier?.averageMs ?? 0),
     };
   }
@@ -86,7 +90,8 @@ export class JobCosts {
     // A handler that has never made a request needs no guess.
     const doubt = peak === 0 && known > 0 ? 0 : 1 - known / GUESS.jobs;
     const guess = Math.floor(Math.min(GUESS.requests, maxRequests * GUESS.share) * doubt);
-    const further = Math.max(guess, this.#average ?? this.earlier?.requestsPerJob ?? 0);
+    const perJob = Math.min(this.#peakPerJob.requests, maxRequests * PEAK_SHARE.job);
+    const further = Math.max(guess, perJob, this.#average ?? this.earlier?.requestsPerJob ?? 0);
     return { first: Math.max(further, capped(peak, maxRequests, queue)), further };
   }
 
@@ -111,6 +116,8 @@ export class JobCosts {
     this.#average = Math.max(each, known + WEIGHT * (each - known));
     this.#peak.ms = Math.max(this.#peak.ms, ms);
     this.#peak.requests = Math.max(this.#peak.requests, requests);
+    this.#peakPerJob.ms = Math.max(this.#peakPerJob.ms, ms / held.length);
+    this.#peakPerJob.requests = Math.max(this.#peakPerJob.requests, each);
     if (!wasCutShort) this.finished += held.length;
   }
 
