@@ -130,7 +130,7 @@ function planOverdue<Call extends HandlerCall>(
   if (next <= now) {
     // Where the request can carry verdicts too, it does: they may end the lease.
     const hasVerdicts = !queue.hasVerdictsInFlight && hasSendable(queue);
-    return queue.can.exchanges && now >= queue.pausedUntil && hasVerdicts ? SEND : { kind: "renew" };
+    return queue.can.exchanges && now >= resumesAt(queue) && hasVerdicts ? SEND : { kind: "renew" };
   }
   for (const request of queue.requests) {
     if (request.deadline <= now) return { kind: "giveUpRequest", request };
@@ -159,6 +159,13 @@ function isShortOfRequests(queue: QueueState): boolean {
 /** True if another try of a failed request would take the requests of running handlers. */
 function waitsToRetry(queue: QueueState): boolean {
   return queue.failures > 0 && queue.worker.running > 0 && isShortOfRequests(queue);
+}
+
+/** Returns when the pause after a failure ends. It grows if a drain uses up its requests meanwhile. */
+function resumesAt(queue: QueueState): number {
+  const { pausedUntil, failures, failedAt, worker } = queue;
+  if (failures === 0 || worker.budget === undefined || worker.phase !== "running") return pausedUntil;
+  return Math.max(pausedUntil, failedAt + Math.floor(worker.budget.leastPauseMs(queue, failedAt)));
 }
 
 // --- jobs in hand ---
@@ -243,7 +250,7 @@ function nextClaimAt(queue: QueueState, now: number): number {
   if (worker.isDrain && queue.upkeep?.isBusy) return NEVER;
   // A claim would take back the jobs of a lease that expired while the event loop was blocked.
   if (queue.leases.some((lease) => lease.isLate)) return NEVER;
-  if (now < queue.pausedUntil) return queue.pausedUntil;
+  if (now < resumesAt(queue)) return resumesAt(queue);
   if (queue.failedClaim !== undefined) return waitsToRetry(queue) ? NEVER : AT_ONCE;
   if (queue.wasStuck && mayOvertakeVerdicts(queue)) return NEVER;
   if (worker.aloneLine.length > 0)
@@ -312,7 +319,7 @@ function abandonsAt(queue: QueueState): number {
   const isLeft = !queue.takesJobs && queue.failedClaim !== undefined && queue.requests.length === 0;
   // Until a drain stops, its other queues wait for this claim.
   const matters = queue.can.abandons || queue.worker.phase === "running";
-  return isLeft && matters && !waitsToRetry(queue) ? queue.pausedUntil : NEVER;
+  return isLeft && matters && !waitsToRetry(queue) ? resumesAt(queue) : NEVER;
 }
 
 // --- verdicts ---
@@ -329,7 +336,7 @@ function verdictsAt(queue: QueueState): number {
   const [oldest] = queue.verdicts;
   if (oldest === undefined || queue.hasVerdictsInFlight || !hasSendable(queue) || waitsToRetry(queue))
     return NEVER;
-  return Math.max(queue.pausedUntil, patientUntil(queue, oldest.since));
+  return Math.max(resumesAt(queue), patientUntil(queue, oldest.since));
 }
 
 /** Returns until when verdicts wait for others, or for a claim that takes them along. */
@@ -353,13 +360,13 @@ function patientUntil(queue: QueueState, since: number): number {
  * Returns when to send what running jobs want to save. Usually another request takes it along before that.
  */
 function savesAt(queue: QueueState): number {
-  const { saves, isSaving, pausedUntil } = queue;
+  const { saves, isSaving } = queue;
   if (saves.size === 0 || isSaving) return NEVER;
   // A drain does not end for a save that no job awaits. Without a request to spare, the verdict takes it.
   const isShort = isShortOfRequests(queue);
   let next = NEVER;
   for (const [job, dueAt] of saves) if (!isShort || job.awaitsSave) next = Math.min(next, dueAt);
-  return Math.max(pausedUntil, next);
+  return Math.max(resumesAt(queue), next);
 }
 
 /** Sends the verdicts. If a drain has no request left for them, it drops them. */

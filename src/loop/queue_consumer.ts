@@ -389,6 +389,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     let retryInMs: number | undefined;
     if (verb !== "renew") {
       state.failures += 1;
+      state.failedAt = now;
       retryInMs = Math.max(this.#pauseMs(), Math.floor(state.worker.budget?.leastPauseMs(state, now) ?? 0));
       state.pausedUntil = now + retryInMs;
     }

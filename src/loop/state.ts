@@ -51,7 +51,7 @@ export interface Budget {
   /** True if the leases of a queue have to be renewed late, to save requests. */
   renewsLate(queue: QueueState, now: number): boolean;
   /** Returns the shortest pause after a failed request, in milliseconds. */
-  leastPauseMs(queue: QueueState, now: number): number;
+  leastPauseMs(queue: QueueState, failedAt: number): number;
   /** Returns when to poll a queue that was found empty, while the drain goes on for other jobs. */
   nextPollAt(queue: QueueState, emptyPolls: number, now: number): number;
   /** True if the drain goes on for a job of this queue that is not due yet. */
@@ -252,6 +252,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   failures = 0;
   /** Nothing but renewals is sent before this time. Set after a failure. */
   pausedUntil = AT_ONCE;
+  /** When the last of these failures came. */
+  failedAt = AT_ONCE;
   /** No deadline, renewal or timeout is due before this time. May be too early, never too late. */
   attentionAt = AT_ONCE;
 
