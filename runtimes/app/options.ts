@@ -97,8 +97,8 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
   /** The plan of your Cloudflare account. Default `"free"`. */
   readonly plan?: WorkersPlan;
   /**
-   * The most jobs of a drain, and the costs of one. They hold for crons, `drain`, `drainInBackground` and each
-   * event of a Durable Object.
+   * The most jobs of any drain, and the costs of one job. The costs hold for crons, `drain`,
+   * `drainInBackground` and Durable Objects.
    */
   readonly budget?: Pick<BudgetOptions, "maxJobs" | "cpuMsPerJob" | "requestsPerJob">;
   /**
@@ -219,7 +219,8 @@ export function resolveSettings(
       const definition = withOptions(definitionOf(source, env), queues ? {} : workerOptions);
       const createContext = context && ((job: ContextRequest) => context({ ...job, env, waitUntil }));
       const own = withListener(withApp(definition, { createContext, headers, onFailure }), on);
-      return onError ? { ...own, onError } : own;
+      const { maxJobs } = budget;
+      return onError || maxJobs ? { ...own, ...(onError && { onError }), ...(maxJobs && { maxJobs }) } : own;
     },
   };
 }

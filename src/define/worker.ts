@@ -26,6 +26,8 @@ export interface WorkerDefinition {
   readonly abortWaitMs: number;
   readonly settleWaitMs: number;
   readonly maxHeldBytes: number;
+  /** @internal The most jobs of a drain whose budget names no number. */
+  readonly maxJobs?: number;
   readonly history?: boolean | undefined;
   readonly log: WorkerOptions["log"];
   readonly around: WorkerOptions["around"];

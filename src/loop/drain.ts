@@ -67,6 +67,7 @@ export class Drain {
     if (event.type !== "brokerError") return;
     if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.requests.hitLimit(true);
     if (event.retryInMs === undefined) return;
+    this.#budget.whole.hadErrors = true;
     if (this.#outage.failed(event.error, this.#platform.now())) this.failure ??= event.error;
   };
 

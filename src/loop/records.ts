@@ -101,6 +101,11 @@ export class HandlerCall extends Chained {
   get requests(): number {
     return 0;
   }
+
+  /** If it can stop between steps without losing work: the requests to expect until then. */
+  get requestsLeftInStep(): number | undefined {
+    return undefined;
+  }
 }
 
 /** A verdict to send, or in flight. */

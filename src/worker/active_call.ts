@@ -29,4 +29,8 @@ export class ActiveCall extends HandlerCall {
   override get requests(): number {
     return this.jobs.reduce((sum, job) => sum + job.fetches, 0);
   }
+
+  override get requestsLeftInStep(): number | undefined {
+    return this.jobs[0]?.spending?.requestsLeftInStep;
+  }
 }

@@ -36,6 +36,8 @@ export class JobSpending {
   readonly #job: SpendingJob;
   #hadResponse = false;
   #runningSteps = 0;
+  /** The number of requests before the newest step. */
+  #requestsBeforeStep = 0;
   /** The most that a step of this run has cost. */
   #largestStep: StepCost | undefined;
 
@@ -104,6 +106,13 @@ export class JobSpending {
     return this.#refuse("requests");
   }
 
+  /** The requests to expect of the running step. Undefined until a step has ended. */
+  get requestsLeftInStep(): number | undefined {
+    if (this.#largestStep === undefined) return undefined;
+    const left = this.#requestsBeforeStep + this.#largestStep.requests - this.requests;
+    return this.#runningSteps === 0 ? 0 : Math.max(0, left);
+  }
+
   /** Runs a step, unless the earlier steps of this run suggest that it cannot finish. */
   async step<T>(run: () => T | Promise<T>): Promise<T> {
     // An abort would waste the work of other steps that are running.
@@ -116,6 +125,7 @@ export class JobSpending {
     this.#budget.countStep();
     const startedAt = this.#platform.now();
     const requestsBefore = this.requests;
+    this.#requestsBeforeStep = requestsBefore;
     this.#runningSteps += 1;
     try {
       const result = await run();

@@ -128,14 +128,28 @@ export class DrainBudget implements Budget {
     if (lacksHidden && (renewed?.ask() !== undefined || queue.worker.running > 0)) return 0;
 
     const byTime = this.#coveredByTime(queue, now);
-    if (byTime === 0) return "time";
-    const byRequests = this.#coveredByRequests(queue, 0);
-    if (byRequests > 0) return Math.min(this.whole.holder ? 1 : jobs.length, byTime, byRequests);
-    // The other jobs may take less than planned.
-    if (this.#coveredByRequests(queue, 0, 0) > 0) return 0;
-    // Cheaper queues must not use up every drain.
-    if (costs.started === 0) costs.needsWholeBudget = true;
-    return "requests";
+    const room = Math.min(this.whole.holder ? 1 : jobs.length, byTime, this.#coveredByRequests(queue, 0));
+    if (room > 0) return room;
+    if (byTime > 0) {
+      if (costs.started === 0 && this.#fitsWithoutGuess(queue, now)) return 1;
+      costs.lackedRequests = true;
+      // The other jobs may take less than planned.
+      if (this.#coveredByRequests(queue, 0, 0) > 0) return 0;
+    }
+    // Other queues must not crowd this one out of every drain.
+    if (costs.started === 0 && costs.lackedRequests) costs.needsWholeBudget = true;
+    return byTime > 0 ? "requests" : "time";
+  }
+
+  /** True if only guesses would cost a queue its turn: at the drain's start, or while no handler fetches. */
+  #fitsWithoutGuess(queue: QueueState, now: number): boolean {
+    const { spare, hasFetched } = this.requests;
+    if (hasFetched && !this.time.isEarly(now)) return false;
+    const guess = hasFetched ? UNKNOWN_REQUESTS : 0;
+    const costs = this.costsOf(queue);
+    let needed = costs.plannedRequests(queue, guess).first + costs.hiddenPerJob;
+    for (const other of this.#queues) needed += this.costsOf(other).outstandingRequests(other, guess);
+    return spare >= needed;
   }
 
   /** Returns how many jobs a call may have that starts at this time. */
@@ -186,7 +200,14 @@ export class DrainBudget implements Budget {
   /** Returns what would run out during a step. */
   refusesStep({ ms, requests }: { readonly ms: number; readonly requests: number }): Resource | undefined {
     if (this.#isOutOfCpu || this.time.workEndsAt - this.#platform.now() < ms) return "time";
-    return requests > 0 && this.requests.spare < requests ? "requests" : undefined;
+    const { spare, paysForCalls, hasFetched } = this.requests;
+    // The save of a step without requests can still take those of another handler.
+    if (spare === NEVER || (requests === 0 && !(paysForCalls && hasFetched))) return undefined;
+    // Other handlers have to reach a point where they can stop: the end of their step, or else their own.
+    let needed = requests;
+    for (const queue of this.#queues)
+      needed += this.costsOf(queue).requestsToStop(queue, paysForCalls ? 1 : 0);
+    return spare < needed ? "requests" : undefined;
   }
 
   // --- claims ---
@@ -338,7 +359,8 @@ export class DrainBudget implements Budget {
   }
 
   readMemo({ name, memo }: BrokerQueue): Measured | undefined {
-    const costs = new JobCosts(memo ?? this.localMemos.get(name), this.#limits);
+    const limits = { ...this.#limits, maxRequests: this.requests.limit };
+    const costs = new JobCosts(memo ?? this.localMemos.get(name), limits);
     this.#costs.set(name, costs);
     return memo === undefined ? undefined : costs.earlier;
   }
@@ -355,6 +377,6 @@ export class DrainBudget implements Budget {
     if (averageMs === undefined && !costs.needsWholeBudget) return undefined;
     // The next drain's first claim comes before its upkeep. A large one would put that further behind.
     const isBehind = this.isRemote && queue.addsUpkeep && (queue.upkeep?.isBusy || queue.upkeep?.isCutShort);
-    return costs.memo({ averageMs: averageMs ?? 0, prefetch: isBehind ? 1 : prefetch });
+    return costs.memo({ averageMs: costs.batchedMs ?? averageMs ?? 0, prefetch: isBehind ? 1 : prefetch });
   }
 }

@@ -31,7 +31,7 @@ const PEAK_SHARE = { job: 1 / 2, batch: 1 / 5 } as const;
 /** The share of an earlier drain's costliest call that is kept, so that an extreme one is forgotten. */
 const PEAK_KEPT = { perJob: 0.99, leastPerDrain: 0.8 } as const;
 /** A batch shows only the average time of its jobs. The next one may have slower ones. */
-const BATCH_SLOWDOWN = 2;
+const BATCH_SLOWDOWN = 1.5;
 
 export class JobCosts {
   /** The figures of an earlier drain. */
@@ -42,6 +42,11 @@ export class JobCosts {
   /** The number of jobs that this drain has started, and of those that it has not cut short. */
   started = 0;
   finished = 0;
+  /** True if a job could not start for lack of requests, at least for a while. */
+  lackedRequests = false;
+  /** The time per job in the largest batch, in milliseconds. In small ones, the call's own time distorts it. */
+  batchedMs: number | undefined;
+  #largestBatch = 2;
   readonly #limits: DrainLimits;
   readonly #turn: number[] | undefined;
   /** The moving average of a job's requests in this drain. Undefined before the first has ended. */
@@ -77,31 +82,39 @@ export class JobCosts {
     const jobMs = Math.min(this.#peakPerJob.ms, maxMs * PEAK_SHARE.job);
     return {
       first: Math.max(ownAverageMs ?? 0, jobMs, capped(peak, maxMs, queue)),
-      further: BATCH_SLOWDOWN * (ownAverageMs ?? this.earlier?.averageMs ?? 0),
+      further: BATCH_SLOWDOWN * (this.batchedMs ?? ownAverageMs ?? this.earlier?.averageMs ?? 0),
     };
   }
 
   /** Returns the requests to plan for a call, without hidden ones. */
-  plannedRequests(queue: QueueState): CallCost {
+  plannedRequests(queue: QueueState, maxGuess: number = GUESS.requests): CallCost {
     const { maxRequests } = this.#limits;
     let peak = Math.max(this.#peak.requests, Math.round(this.earlier?.peak?.requests ?? 0));
     for (const { requests } of queue.calls.all()) peak = Math.max(peak, requests);
     const known = this.#knownJobs;
     // A handler that has never made a request needs no guess.
     const doubt = peak === 0 && known > 0 ? 0 : 1 - known / GUESS.jobs;
-    const guess = Math.floor(Math.min(GUESS.requests, maxRequests * GUESS.share) * doubt);
+    const guess = Math.floor(Math.min(maxGuess, maxRequests * GUESS.share) * doubt);
     const perJob = Math.min(this.#peakPerJob.requests, maxRequests * PEAK_SHARE.job);
     const further = Math.max(guess, perJob, this.#average ?? this.earlier?.requestsPerJob ?? 0);
     return { first: Math.max(further, capped(peak, maxRequests, queue)), further };
   }
 
   /** Returns how many more requests the queue's running calls may make. */
-  outstandingRequests(queue: QueueState): number {
+  outstandingRequests(queue: QueueState, maxGuess?: number): number {
     if (queue.calls.size === 0) return 0;
-    const { first, further } = this.plannedRequests(queue);
+    const cost = this.plannedRequests(queue, maxGuess);
     let sum = 0;
-    for (const { held, requests } of queue.calls.all())
-      sum += Math.max(0, first + further * (held.length - 1) - requests);
+    for (const call of queue.calls.all()) sum += Math.max(restOf(call, cost), call.requestsLeftInStep ?? 0);
+    return sum;
+  }
+
+  /** Returns the same, if calls with steps stop after their current one, and take `perSave` to save it. */
+  requestsToStop(queue: QueueState, perSave: number): number {
+    const cost = this.plannedRequests(queue);
+    let sum = 0;
+    for (const call of queue.calls.all())
+      sum += call.requestsLeftInStep === undefined ? restOf(call, cost) : call.requestsLeftInStep + perSave;
     return sum;
   }
 
@@ -119,6 +132,9 @@ export class JobCosts {
     this.#peakPerJob.ms = Math.max(this.#peakPerJob.ms, ms / held.length);
     this.#peakPerJob.requests = Math.max(this.#peakPerJob.requests, each);
     if (!wasCutShort) this.finished += held.length;
+    if (held.length < this.#largestBatch) return;
+    this.#largestBatch = held.length;
+    this.batchedMs = ms / held.length;
   }
 
   /** Assumes at least this many hidden requests per job, unless their number is declared. */
@@ -146,6 +162,10 @@ export class JobCosts {
       this.#turn,
     );
   }
+}
+
+function restOf({ held, requests }: HandlerCall, { first, further }: CallCost): number {
+  return Math.max(0, first + further * (held.length - 1) - requests);
 }
 
 function capped(peak: number, limit: number, { options }: QueueState): number {

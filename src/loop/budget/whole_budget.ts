@@ -32,6 +32,8 @@ interface InterruptedCall extends CutShort {
 }
 
 export class WholeBudget {
+  /** True once a request has failed. No job has had the whole budget then. */
+  hadErrors = false;
   readonly #drain: DrainFacts;
   readonly #limits: DrainLimits;
   #chosen: QueueState | undefined;
@@ -94,7 +96,7 @@ export class WholeBudget {
       : wasAlone && !hadOptionalRequests;
     const isLong = hadHalf || (isTime ? wasEarly : hadOptionalRequests);
     const longCalls = isLong ? interrupted.countLongCall() : 0;
-    if (hadWhole || longCalls > FREE_LONG_CALLS)
+    if ((hadWhole && !this.hadErrors) || longCalls > FREE_LONG_CALLS)
       return doesNotFit(isTime ? maxMs : requests.limit, lacked) + cure;
     const costs = this.#drain.costsOf(queue);
     if (!isTime || !isSingle) costs.needsWholeBudget = true;

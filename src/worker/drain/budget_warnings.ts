@@ -10,7 +10,7 @@ import type { Platform } from "../../platform.ts";
 import { ignoreRejection } from "../../util/async.ts";
 
 const LARGER_PLAN = 'On a paid plan, pass plan: "paid" to createJobs';
-const SPLIT = "split the job into the steps of a workflow";
+const SPLIT = "split the job into smaller steps of a workflow";
 
 interface WarningDeps {
   readonly platform: Platform;
@@ -63,8 +63,11 @@ export class BudgetWarnings {
         : `Raise budget.maxTime, which is ${limits.maxMs} ms, or ${other}`;
     if (budget.requests.isAtLimit)
       return "Set budget.requestsPerJob to a job's requests that Eddy cannot count, such as redirects";
-    return platform.requestMeter === undefined
-      ? `Raise budget.maxRequests, which is ${limits.maxRequests}, or ${other}`
-      : `It had ${budget.requests.limit}. ${LARGER_PLAN}. Otherwise lower the handler's concurrency or batchSize, or ${other}`;
+    if (platform.requestMeter === undefined)
+      return `Raise budget.maxRequests, which is ${limits.maxRequests}, or ${other}`;
+    const { limit, outside } = budget.requests;
+    const beside = outside > 0 ? `, beside ${outside} other requests of its invocation` : "";
+    const fewer = this.#calls > 1 ? "lower the handler's concurrency, or " : "";
+    return `It had ${limit}${beside}. ${LARGER_PLAN}. Otherwise ${fewer}${other}`;
   }
 }

@@ -55,6 +55,7 @@ export class OpeningRetries {
   async #repeat<T>(open: () => Promise<T>, firstError: unknown): Promise<T> {
     const { broker, platform, budget, signal } = this.#deps;
     const { time, requests } = budget;
+    budget.whole.hadErrors = true;
     const since = platform.now();
     let error = firstError;
     for (let lastedMs = 0; lastedMs < OUTAGE_MS && this.#mayPass(error); lastedMs = platform.now() - since) {

@@ -155,7 +155,7 @@ export function resolveDrainOptions(
   validate(DEPS, deps, "to drain");
   const budget = checkedBudget(deps.budget);
   const queues = chosenQueues(definition, deps.queues);
-  const limits = resolveBudget(budget, deps.platform);
+  const limits = resolveBudget({ ...budget, maxJobs: budget.maxJobs ?? definition.maxJobs }, deps.platform);
   return { queues, limits: { ...limits, maxJobs: limits.maxJobs - spent.jobs } };
 }
 

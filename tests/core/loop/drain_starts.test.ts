@@ -1,5 +1,6 @@
 /** Tests that a drain starts only the jobs that it can finish, and says so if it could not. */
 import { describe, expect, test } from "bun:test";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { seededRandom } from "../../../runtimes/simulated.ts";
 import { drained } from "../../support/draining.ts";
@@ -86,6 +87,50 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     );
     const { ended, cutShort } = await crons(world, [work], { maxRequests: 50 }, 11);
     expect([ended, cutShort]).toEqual([200, 0]);
+  });
+
+  test("a batch whose time does not depend on its size grows to its full size", async () => {
+    const world = newWorld(broker);
+    await world.add(900);
+    const work = queue("work").handleBatch(() => world.platform.sleep(15_000), { batchSize: 50 });
+    expect((await crons(world, [work], { maxMs: 50_000 }, 10)).reports.at(-1).acked).toBeGreaterThanOrEqual(
+      50,
+    );
+  });
+
+  test("runs side by side stop between their steps, and repeat no request", async () => {
+    const world = newWorld(broker);
+    const meter = new AsyncLocalStorage();
+    world.platform.requestMeter = { intercept: (one, run) => meter.run(one, run), isLimitError: () => false };
+    await world.add(10);
+    let sent = 0;
+    const send = (url) => ++sent && world.platform.fetch(url);
+    const job = { fetch: (url) => meter.getStore()(send, url) };
+    const work = queue("work").workflow(
+      async (run) => {
+        for (const name of "abcdefghij") await run.step(name, () => call(job, 3));
+      },
+      { concurrency: 10 },
+    );
+    const { ended, warnings } = await crons(world, [work], { maxRequests: 50 }, 14);
+    expect([ended, sent, warnings]).toEqual([10, 300, []]);
+  });
+
+  test("no guess makes a queue's first job wait for the slow jobs of others", async () => {
+    const world = newWorld(broker);
+    const slow = (job) => call(job, 1).then(() => world.platform.sleep(30_000));
+    const queues = [..."abcde"].map((name) => queue(name).handle(slow));
+    for (const name of "abcde") await world.add(5, {}, name);
+    const { ended, cutShort } = await crons(world, queues, { maxMs: 50_000, maxRequests: 50 }, 3);
+    expect([ended, cutShort]).toEqual([15, 0]);
+  });
+
+  test("a job keeps its only attempt if an outage has taken the time that it needed", async () => {
+    const world = newWorld(broker);
+    await world.add(1);
+    world.broker.fault = ({ at }) => (at < 3_000 ? "lost" : undefined);
+    const work = queue("work").handle(world.takes(21_000), { maxAttempts: 1 });
+    expect((await crons(world, [work], { maxMs: 25_000 }, 2)).ended).toBe(1);
   });
 
   test("costly jobs get their turn beside a backlog of cheap ones, also in new processes", async () => {

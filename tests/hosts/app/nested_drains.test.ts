@@ -1,6 +1,5 @@
 /** Tests `drainInBackground` in a handler. A job's deadline shows which drain's time it has. */
 import { expect, test } from "bun:test";
-import { MemoryBroker } from "../../../adapters/memory.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { until } from "../../support/until.ts";
 
@@ -36,15 +35,4 @@ test("an awaited drain runs the whole chain itself", async () => {
   await using app = chain();
   await app.jobs.enqueue(app.first, 0);
   expect(await app.jobs.drain()).toMatchObject({ acked: 5, left: 0 });
-});
-
-test("the maxJobs of createJobs holds for all partitions together, unless a drain has its own", async () => {
-  const work = queue("work").handle(() => {});
-  const clock = { now: Date.now, wallNow: Date.now };
-  const partitions = { a: () => new MemoryBroker(clock), b: () => new MemoryBroker(clock) };
-  const jobs = createJobs({ queues: [work], partitions, budget: { maxJobs: 3 }, log() {} });
-  await using _ = { [Symbol.asyncDispose]: jobs.close };
-  for (const partition of jobs.partitions) await partition.enqueueMany(work, Array(10).fill({ body: 0 }));
-  expect(await jobs.drain()).toMatchObject({ acked: 3, stopped: "jobs" });
-  expect(await jobs.drain({ budget: { maxJobs: 5 } })).toMatchObject({ acked: 5 });
 });

@@ -53,6 +53,12 @@ describe.each(["Redis over HTTP", "NATS"])("a free cron on %s", (broker) => {
     expect(await app.cron("fetch=60 drain")).toBeGreaterThan(25);
   }, 120_000);
 
+  test("holds back at most half of its own requests after an extreme job", async () => {
+    await using app = await start(broker);
+    expect(await app.cron("large drain")).toBe(1);
+    expect(await app.cron("backlog fetch=22 drain")).toBeGreaterThan(2);
+  }, 120_000);
+
   test("gets no second budget from a handler's drainInBackground", async () => {
     await using app = await start(broker);
     expect(await app.cron("chain drain")).toBeGreaterThan(3);

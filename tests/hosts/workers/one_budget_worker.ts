@@ -5,6 +5,7 @@ import { createJobs, queue } from "../../../runtimes/app/workers_nats.ts";
 const mails = queue("mails").handle(async (job) => {
   if (job.body === "quiet") return;
   await (await job.fetch(`${env.RECEIVER}/mail/${job.id}`)).text();
+  if (job.body === "large") await perform("fetch=30");
   if (job.body !== "chain") return;
   await jobs.enqueue(mails, "chain");
   jobs.drainInBackground();
@@ -14,6 +15,7 @@ const jobs = createJobs({ queues: [mails], ...JSON.parse(env.OPTIONS) });
 const WORK = {
   enqueue: () => jobs.enqueue(mails, "mail"),
   chain: () => jobs.enqueue(mails, "chain"),
+  large: () => jobs.enqueue(mails, "large"),
   backlog: () => jobs.enqueueMany(mails, Array(100).fill({ body: "mail" })),
   quiet: () => jobs.enqueueMany(mails, Array(100).fill({ body: "quiet" })),
   fetch: async () => (await fetch(env.RECEIVER)).text(),
