@@ -181,7 +181,7 @@ for (const [runtime, startHost] of Object.entries(HOSTS)) {
         async (mode) => {
           await using stack = new AsyncDisposableStack();
           const env = { EDDY_BROKER: await startBroker(stack), EDDY_BROKER_TOKEN: TOKEN };
-          // A free cron has 30 jobs for both queues, so its budget sizes the eighth claim.
+          // A free cron has 50 jobs for both queues, so its budget may size the eighth claim.
           const claims = runtime === "workerd" && mode === "cron" ? CLAIMS.slice(0, 7) : CLAIMS;
           await runsEverything(await startHost(mode, env, stack), claims);
         },

@@ -28,8 +28,9 @@ async function call(job, times) {
 async function crons(world, queues, budget, count) {
   const [reports, warnings] = [[], []];
   const log = (_, message) => void (message.startsWith("The drain") && warnings.push(message));
+  const warm = typeof queues === "function" ? undefined : createJobs({ queues, log });
   for (let cron = 0; cron < count; cron++) {
-    const jobs = createJobs({ queues: typeof queues === "function" ? queues() : queues, log });
+    const jobs = warm ?? createJobs({ queues: queues(), log });
     reports.push(await drained(world, jobs.worker(), { budget }));
     await world.platform.pass(60_000);
   }

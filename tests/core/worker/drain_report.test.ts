@@ -183,11 +183,11 @@ describe("a drain's report", () => {
 });
 
 describe("a budget of processor time", () => {
-  test("limits the number of jobs by the processor time of each, with Eddy's own for it and for the drain", async () => {
+  test("limits the number of jobs by the processor time of each, with Eddy's own", async () => {
     for (const [cpuMsPerJob, jobs] of [
-      [undefined, 30],
-      [0.3, 12],
-      [2, 2],
+      [undefined, 50],
+      [0.3, 20],
+      [2, 4],
       [10, 1],
     ] as const) {
       const world = new World({ simulated: { limits: { cpuMs: 10 } } });

@@ -455,7 +455,7 @@ test.each([
 
 test.each([
   ["side by side", {}],
-  ["in turns", { limits: { cpuMs: 5 } }],
+  ["in turns", { limits: { cpuMs: 1 } }],
 ])("partitions that drain %s share their wake-ups", async (_, options) => {
   const brokers = new Map<string, ReturnType<FrozenHost["newBroker"]>>();
   const { host, starts } = setUp({

@@ -12,5 +12,5 @@ const jobs = createJobs({
   log: () => {},
 });
 
-// The default of 30 jobs would end a drain before its requests do.
+// The default of 50 jobs would end a drain before its requests do.
 export default { scheduled: () => jobs.drain({ budget: { maxJobs: 200, maxMs: 900_000 } }) };

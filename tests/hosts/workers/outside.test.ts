@@ -40,10 +40,10 @@ async function drained(size: number, count: number, mostRuns: number): Promise<L
 }
 
 test("jobs run only when a cron drains them", async () => {
-  // The CPU time of the free plan allows 30 jobs in a run.
-  const { reports } = await drained(10, 59, 2);
+  // The CPU time of the free plan allows 50 jobs in a run.
+  const { reports } = await drained(10, 99, 2);
   console.log(
-    `object from outside: 59 jobs in ${reports.length} run(s) of ${reports.map((one) => one.requests).join(", ")} calls`,
+    `object from outside: 99 jobs in ${reports.length} run(s) of ${reports.map((one) => one.requests).join(", ")} calls`,
   );
   expect(reports.at(-1)).toMatchObject({ left: 0 });
 });

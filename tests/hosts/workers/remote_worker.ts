@@ -102,8 +102,7 @@ function handlerFor(cron: string) {
       ...(wallMs === undefined ? {} : { wallMs: Number(wallMs) }),
       ...(requests === undefined ? {} : { requests: Number(requests) }),
     },
-    // By default, the processor time would end a drain before its requests do.
-    drain: { queues: [name], budget: { maxJobs: 50 } },
+    drain: { queues: [name] },
     log: () => {},
     on: (event) => events.push(event),
     onReport: (report) => reports.push(report),
