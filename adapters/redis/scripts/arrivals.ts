@@ -48,7 +48,9 @@ local function open_envelope(element)
     '^{"pid":"([^"]*)","queue":"[^"]*","timestamp":(%d+),"payload":()')
   if not start or string.sub(element, -1) ~= '}' then return end
   local id = #pid <= 200 and not string.find(pid, '[^!-~]') and string.match(pid, '^[^|\\]+$') or nil
-  return string.sub(element, start, -2), id, whole(math.min((tonumber(seconds) or now()) * 1000, now()))
+  -- A requeued message has one more field. No JSON value ends like it.
+  local ending = string.match(string.sub(element, -32), ',"attempts":%d+}$') or '}'
+  return string.sub(element, start, -#ending - 1), id, whole(math.min((tonumber(seconds) or now()) * 1000, now()))
 end
 
 -- Turns elements of the source into jobs, at least one. True if some are left.

@@ -61,6 +61,15 @@ test("envelopes of utopia-php/queue become jobs: the exact payload, the pid, the
   expect(await queue.sizes!()).toMatchObject({ ready: 0, held: 0 });
 });
 
+test("a message that utopia-php/queue has requeued keeps its payload", async () => {
+  const { queue, list } = await fed(UTOPIA);
+  const payloads = ["[]", '{"n":1}', '{"n":1,"attempts":2}'];
+  for (const more of [',"attempts":1', ',"attempts":12', ""]) {
+    await redis.server.command("LPUSH", list, ...payloads.map((payload) => envelope("p", payload + more)));
+    expect(bodiesOf(await take(queue))).toEqual(payloads);
+  }
+});
+
 test("a pid that cannot be an id is replaced, and a time in the future is now", async () => {
   const { queue, list } = await fed(UTOPIA);
   const pids = ["", "a b", "a|b", "caf\\u00e9", "a\\/b", "é", "x".repeat(201)];
