@@ -5,6 +5,7 @@
  */
 
 import { BrokerError, type Diagnostics, type Finding, failed, ok, skipped, warning } from "../kit/core.ts";
+import type { RedisClient } from "./client.ts";
 import type { RedisConnection } from "./connection.ts";
 import { orPlainInfo } from "./data_loss.ts";
 
@@ -16,6 +17,9 @@ for _, section in ipairs({'memory', 'persistence', 'cluster'}) do
   if type(reply) == 'string' then text = text .. reply .. '\\n' end
 end
 return text`;
+
+/** Reads a key that it has not declared, as a script does that adds a job to another queue. */
+const REACH = "return redis.call('EXISTS', ARGV[1])";
 
 /** The keys of a scratch queue that have fixed names. The last one holds the sleeping run's journal. */
 const KEYS =
@@ -58,7 +62,7 @@ export function redisDiagnostics(connection: RedisConnection, timeoutMs: number)
           Number(field("total_data_size") ?? field("used_memory")),
           Number(field("max_data_size") ?? field("maxmemory")),
         ),
-        ...(field("cluster_enabled") === "1" && prefix[0] !== "{" ? [IS_CLUSTER] : []),
+        field("cluster_enabled") === "1" && prefix[0] !== "{" ? IS_CLUSTER : await checkReach(client, prefix),
       ];
     },
     async deleteScratch(name, ids) {
@@ -78,6 +82,20 @@ export function redisDiagnostics(connection: RedisConnection, timeoutMs: number)
       await client.command(verb, "DEL", ...keys);
     },
   };
+}
+
+async function checkReach(client: RedisClient, prefix: string): Promise<Finding> {
+  const keys = [1, 2].map((number) => `${prefix}:{eddy-doctor-${number}}:queue`);
+  try {
+    await client.command("reach a second queue", "EVAL", REACH, "1", ...keys);
+    return ok("other-queues", "A job can add jobs to other queues");
+  } catch (error) {
+    return failed(
+      "other-queues",
+      `A job that adds jobs to another queue will become a dead letter. ${(error as BrokerError).message}`,
+      `On Upstash, turn off Lua Strict Key Locking. Elsewhere, let scripts use all keys ${prefix}:*`,
+    );
+  }
 }
 
 function checkEviction(policy: string | undefined, isAllowed: boolean): Finding {
