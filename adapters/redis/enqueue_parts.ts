@@ -44,13 +44,13 @@ export function groupText(group: NewGroup): string {
   return [id, writeCounts(counts), moving, head, JSON.stringify(group), record].join("\n");
 }
 
-/** True if an exchange with these arguments is too large. */
-export function exceedsRequest(args: readonly string[], maxRequestBytes: number): boolean {
+/** True if an exchange with these steps is too large. */
+export function exceedsRequest(steps: readonly string[][], maxRequestBytes: number): boolean {
   const maxBytes = Math.max(maxRequestBytes - EXCHANGE_OVERHEAD_BYTES, OVERHEAD_BYTES);
   let characters = 0;
-  for (const arg of args) characters += arg.length + 4;
+  for (const args of steps) for (const arg of args) characters += arg.length + 4;
   if (characters * MAX_BYTES_PER_CHARACTER <= maxBytes) return false;
-  return encoder.encode(JSON.stringify(args)).byteLength > maxBytes;
+  return encoder.encode(JSON.stringify(steps)).byteLength > maxBytes;
 }
 
 /**

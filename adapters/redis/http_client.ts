@@ -54,6 +54,10 @@ function plainRedis(Library: typeof Redis, requester: Requester): Redis {
   return Object.assign(new Library(requester), { opts: { automaticDeserialization: false } });
 }
 
+function isUnknownScript(error = ""): boolean {
+  return /noscript/i.test(error);
+}
+
 export class HttpClient implements RedisClient {
   readonly login = "token";
   /** Scheme, host and port. */
@@ -81,10 +85,38 @@ export class HttpClient implements RedisClient {
     const redis = this.#redis;
     const digest = digests.get(text) ?? (await computeDigest(text));
     const reply = redis.evalsha(digest, keys, args).catch((error: Error) => {
-      if (!/noscript/i.test(error.message)) throw error;
+      if (!isUnknownScript(error.message)) throw error;
       return redis.eval(text, keys, args);
     });
     return await this.#replyTo(verb, reply);
+  }
+
+  /**
+   * Runs a script several times, in a pipeline.
+   *
+   * @throws {BrokerError} for the first step that failed. The others have run.
+   */
+  async runAll(verb: string, text: string, keys: string[], steps: readonly string[][]): Promise<unknown[]> {
+    const digest = digests.get(text) ?? (await computeDigest(text));
+    const send = async (some: readonly string[][], isKnown: boolean): Promise<UpstashResponse<unknown>[]> => {
+      const scriptOf = (at: number): string[] => (isKnown || at > 0 ? ["evalsha", digest] : ["eval", text]);
+      const body = some.map((args, at) => [...scriptOf(at), keys.length, ...keys, ...args]);
+      const { result, error } = await this.#request({ path: ["pipeline"], body });
+      if (Array.isArray(result) && result.length === some.length) return result;
+      throw new Error(error);
+    };
+    const first = await this.#replyTo(verb, send(steps, true));
+    const unrun = steps.filter((_, at) => isUnknownScript(first[at]?.error));
+    const second = unrun.length > 0 ? await this.#replyTo(verb, send(unrun, false)) : [];
+    return first.map((reply) => {
+      const { result, error } = (isUnknownScript(reply.error) && second.shift()) || reply;
+      if (typeof error !== "string") return result;
+      const { message, outcome } = errorReply(verb, error);
+      throw new RequestFailure(message, outcome === "refused" ? outcome : "unknown").during(
+        verb,
+        this.origin,
+      );
+    });
   }
 
   /**
@@ -128,7 +160,7 @@ export class HttpClient implements RedisClient {
     throw new RequestFailure("redirects to another address; set url to that one if you trust it");
   }
 
-  async #replyTo(verb: string, reply: Promise<unknown>): Promise<unknown> {
+  async #replyTo<T>(verb: string, reply: Promise<T>): Promise<T> {
     try {
       return await reply;
     } catch (error) {
@@ -152,7 +184,8 @@ export class HttpClient implements RedisClient {
       this.#pool.refresh();
     }, stalledMs);
     try {
-      const response = await this.post("", { body: JSON.stringify(request.body), signal: deadline.signal });
+      const path = request.path?.[0] ? `/${request.path[0]}` : "";
+      const response = await this.post(path, { body: JSON.stringify(request.body), signal: deadline.signal });
       return readReply(await response.text(), response);
     } catch (error) {
       throw connectionFailure(error, deadline.signal.aborted ? this.timeoutMs : undefined);
@@ -170,6 +203,8 @@ function readReply<T>(text: string, { ok, status }: Response): UpstashResponse<T
   } catch {
     throw badResponse(status, `did not answer with JSON (HTTP ${status}); set url to the REST address`);
   }
+  // The replies of a pipeline.
+  if (Array.isArray(reply)) return { result: reply as T };
   if (typeof reply.error === "string") return { error: reply.error };
   return ok ? { result: reply.result ?? (null as T) } : { error: `HTTP ${status}` };
 }

@@ -34,7 +34,7 @@ import type {
   Watch,
 } from "../../src/broker.ts";
 import { absentError, closedError } from "../kit/checked_queue.ts";
-import { BrokerError, BrokerRefusedError, lowerCase } from "../kit/core.ts";
+import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import type { RedisClient } from "./client.ts";
@@ -51,9 +51,10 @@ import {
 import { exceedsRequest, splitIntoParts } from "./enqueue_parts.ts";
 import { missingRights, RequestFailure } from "./errors.ts";
 import { changeGroup, listGroups } from "./groups.ts";
+import { clearJobs, redriveJobs } from "./manage.ts";
 import { deliverMessages, hasMessages } from "./messages.ts";
 import { movedArgs, readBatch } from "./moving.ts";
-import { readPeeked } from "./peek.ts";
+import { peekJobs, readPeeked } from "./peek.ts";
 import { PermissionCheck } from "./permissions.ts";
 import { queryArgs, readPage, readSummary, writeArgs } from "./queue_records.ts";
 import { readRecord } from "./record.ts";
@@ -61,7 +62,6 @@ import { SETTLED } from "./scripts/head.ts";
 import { historyArgs } from "./scripts/history.ts";
 import {
   ABANDON,
-  CLEAR,
   ENQUEUE,
   EXCHANGE,
   FORGET,
@@ -70,9 +70,7 @@ import {
   MOVE_OUT,
   OPEN,
   PAUSE,
-  PEEK,
   QUEUE_RECORDS,
-  REDRIVE,
   SIZES,
   STAGE,
   WATCH_JOB,
@@ -82,18 +80,15 @@ import type { ResolvedRedisOptions } from "./settings.ts";
 import { HOLDS_ID, type ListLengths, planSettlements, tokensOf } from "./settlements.ts";
 import { readOverdue, readSizes } from "./sizes.ts";
 import { type RedisSource, sourceArgs } from "./sources.ts";
+import { MAX_STEP_JOBS, type ScriptCaller } from "./steps.ts";
 import { watchSource } from "./watch.ts";
 
-/** One script moves at most this many dead letters, so that it does not block Redis for long. */
-const MAX_REDRIVEN_AT_ONCE = 1000;
 /** The most dead letters that one request deletes. */
 const MAX_DELETED_AT_ONCE = 20;
-/** With `inFewRequests`, each request of a search reads twice as much as the last, up to this factor. */
-const MAX_SEARCH_SCALE = 32;
-/** Stands for "no limit", as a number that Redis can read. */
-const MAX_PEEKED = 1_000_000_000;
 /** How long Redis keeps the first parts of a large enqueue while the others are on their way. */
 const KEEP_PART_MS = 600_000;
+/** The last arguments of an exchange without renewals, a claim and a history. */
+const ONLY_SETTLES = ["0", "0", "0", "", "0", "0", ""];
 const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
 export class RedisQueue implements BrokerQueue {
@@ -264,59 +259,18 @@ export class RedisQueue implements BrokerQueue {
     return { sizes: readSizes(reply), history, ...readOverdue(reply) };
   }
 
-  async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
-    const { withBodies = true, newestFirst = false, search = "", isKey } = options;
-    const how = [
-      withBodies ? "1" : "0",
-      newestFirst ? "1" : "0",
-      JSON.stringify((isKey ? search : lowerCase(search)).toWellFormed()),
-      isKey ? "1" : "0",
-    ];
-    const most = Math.min(Math.floor(limit), MAX_PEEKED);
-    const maxBytes = String(this.#connection.options.maxReplyBytes);
-    const found: string[] = [];
-    const count = () => (state === "delayed" ? found.length / 2 : found.length);
-    // A reply holds a limited number of bytes, and a search reads a limited number of jobs. So this may take
-    // several requests.
-    for (let [skipped, hasMore, scale] = [0, limit >= 1, isKey ? MAX_SEARCH_SCALE / 2 : 1]; hasMore; ) {
-      const args = [state, String(most - count()), String(skipped), maxBytes, ...how, String(scale)];
-      if (options.inFewRequests) scale = Math.min(2 * scale, MAX_SEARCH_SCALE);
-      const [, records, seen, more] = await this.#run("peek", PEEK, args);
-      if (!Array.isArray(records)) throw this.#unexpectedReply("peek");
-      for (const record of records) found.push(String(record));
-      // Claims move the jobs forward meanwhile. So a search for a key reads the last ones again.
-      skipped += Math.ceil(Number(seen) * (isKey ? 0.9 : 1));
-      hasMore = more === 1 && Number(seen) > 0 && count() < most;
-    }
-    return readPeeked(state, found);
+  peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
+    return peekJobs(this.#caller("peek"), state, limit, options, this.#connection.options.maxReplyBytes);
   }
 
   async clear(states: readonly ClearedState[]): Promise<number> {
-    let cleared = 0;
-    const receivers = new Set<string>();
-    for (let hasMore = true; hasMore; ) {
-      const [, removed, more, queues] = await this.#run("clear", CLEAR, [...states]);
-      cleared += Number(removed);
-      if (hasMessages(queues)) for (const name of queues) receivers.add(name);
-      hasMore = more === 1;
-    }
-    await this.#deliver("clear", [...receivers]);
+    const [cleared, receivers] = await clearJobs(this.#caller("clear"), states);
+    await this.#deliver("clear", receivers);
     return cleared;
   }
 
-  async redrive(options: { readonly ids?: readonly string[]; readonly limit: number }): Promise<number> {
-    const { ids, limit } = options;
-    let moved = 0;
-    for (let first = 0; ; ) {
-      const some = ids?.slice(first, first + MAX_REDRIVEN_AT_ONCE) ?? [];
-      const most = Math.min(limit - moved, MAX_REDRIVEN_AT_ONCE);
-      if (!(most >= 1) || (ids !== undefined && some.length === 0)) return moved;
-      const [, count, more] = await this.#run("redrive", REDRIVE, [String(Math.floor(most)), ...some]);
-      moved += Number(count);
-      if (more === 1) continue;
-      if (ids === undefined && Number(count) < most) return moved;
-      first += MAX_REDRIVEN_AT_ONCE;
-    }
+  redrive({ ids, limit }: { readonly ids?: readonly string[]; readonly limit: number }): Promise<number> {
+    return redriveJobs(this.#caller("redrive"), limit, ids);
   }
 
   async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
@@ -378,11 +332,11 @@ export class RedisQueue implements BrokerQueue {
   }
 
   groups(query: GroupQuery): Promise<readonly StoredGroup[]> {
-    return listGroups((script, args) => this.#run("groups", script, args), query);
+    return listGroups(this.#caller("groups"), query);
   }
 
   changeGroup(change: GroupChange): Promise<boolean> {
-    return changeGroup((script, args) => this.#run("changeGroup", script, args), change);
+    return changeGroup(this.#caller("changeGroup"), change);
   }
 
   async readRecords(query: RecordQuery): Promise<RecordPage> {
@@ -416,10 +370,15 @@ export class RedisQueue implements BrokerQueue {
 
   async moveOut(limit: number, arrivedId = ""): Promise<MovedBatch | undefined> {
     const maxBytes = Math.min(MAX_MOVED_BYTES, this.#connection.options.maxReplyBytes);
-    const args = [String(limit), String(maxBytes), arrivedId, this.#connection.randomId()];
+    const args = [
+      String(Math.min(limit, MAX_STEP_JOBS)),
+      String(maxBytes),
+      arrivedId,
+      this.#connection.randomId(),
+    ];
     const [, batch] = await this.#run("moveOut", MOVE_OUT, args);
     if (batch === "messages") {
-      await deliverMessages(this.#run.bind(this, "moveOut"), [this.name]);
+      await deliverMessages(this.#caller("moveOut"), [this.name]);
       return this.moveOut(limit);
     }
     if (!Array.isArray(batch)) throw this.#unexpectedReply("moveOut");
@@ -427,9 +386,17 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async moveIn({ id, jobs }: MovedBatch): Promise<number> {
-    const args = [id, String(this.#settings.dedupeWindowMs), ...movedArgs(jobs)];
-    const [, added] = await this.#run("moveIn", MOVE_IN, args);
-    return Number(added);
+    const window = String(this.#settings.dedupeWindowMs);
+    let added = 0;
+    // One by one, so that no job overtakes those of a step that has failed.
+    for (let from = 0; from < jobs.length; from += MAX_STEP_JOBS) {
+      const some = jobs.slice(from, from + MAX_STEP_JOBS);
+      // A batch that arrives again may lack some jobs, so a position alone does not name a step.
+      const step = from + some.length < jobs.length ? `|${from}|${some.at(-1)?.id}` : "";
+      const args = [id, step, String(added), window, ...movedArgs(some)];
+      added = Number((await this.#run("moveIn", MOVE_IN, args))[1]);
+    }
+    return added;
   }
 
   /** Returns the checks of a handle's first enqueue. */
@@ -441,7 +408,7 @@ export class RedisQueue implements BrokerQueue {
 
   /** Never rejects: the call that sent the messages has taken effect, and claims deliver them too. */
   async #deliver(verb: string, queues: unknown): Promise<void> {
-    await deliverMessages(this.#run.bind(this, verb), queues).catch(() => {});
+    await deliverMessages(this.#caller(verb), queues).catch(() => {});
   }
 
   /** Carries out a call for one job. Returns the job's state, and the rest of the script's reply. */
@@ -451,7 +418,7 @@ export class RedisQueue implements BrokerQueue {
     states: readonly JobState[],
     more?: readonly string[],
   ): Promise<{ state: JobState | undefined; details: unknown[] }> {
-    const run = this.#run.bind(this, verb);
+    const run = this.#caller(verb);
     const [, next, , state, ...details] = await searchById(run, verb, id, states, more);
     if (next !== 0) throw this.#unexpectedReply(verb);
     return { state: ALL_STATES.find((one) => one === state), details };
@@ -462,14 +429,17 @@ export class RedisQueue implements BrokerQueue {
     if ((claim ?? remember ?? history) === undefined && settle.length + renew.length === 0) {
       return { settled: [], renewed: [] };
     }
-    const plan = planSettlements(settle, this.#listLengths);
+    // Over TCP, one step saves commands.
+    const plan = planSettlements(settle, this.#listLengths, this.#client.runAll ? MAX_STEP_JOBS : Infinity);
     const { maxReplyBytes, maxRequestBytes, verifyEveryMs } = this.#connection.options;
-    if (exceedsRequest(plan.args, maxRequestBytes)) return this.#exchangeInParts(verb, request);
+    if (exceedsRequest(plan.steps, maxRequestBytes)) return this.#exchangeInParts(verb, request);
     const verify = performance.now() - this.#verifiedAt >= verifyEveryMs;
-    const sent = this.#run(verb, EXCHANGE, [
-      String(this.limits.leaseMs),
+    const leaseMs = String(this.limits.leaseMs);
+    const steps = plan.steps.slice(0, -1).map((args) => [leaseMs, "", ...args, ...ONLY_SETTLES]);
+    steps.push([
+      leaseMs,
       remember === undefined ? "" : `=${remember}`,
-      ...plan.args,
+      ...(plan.steps.at(-1) as string[]),
       String(renew.length),
       ...renew,
       claim !== undefined && verify ? "1" : "0",
@@ -479,7 +449,9 @@ export class RedisQueue implements BrokerQueue {
       String(largestRecord(this.#connection.options)),
       ...historyArgs(history),
     ]);
-    const [, letters, renewals, stats, memory, nextDue, records, cancelled, summary, entries] = await sent;
+    const replies = await this.#runAll(verb, EXCHANGE, steps);
+    const [, , renewals, stats, memory, nextDue, records, cancelled, summary, entries] = replies.at(-1) ?? [];
+    const letters = replies.flatMap((reply) => reply[1]);
     const settled = plan.results(letters);
     if (
       settled === undefined ||
@@ -527,14 +499,32 @@ export class RedisQueue implements BrokerQueue {
     return { ...rest, settled: [...settled, ...rest.settled], hasKept: false };
   }
 
+  #caller(verb: string): ScriptCaller {
+    return Object.assign(this.#run.bind(this, verb), { all: this.#runAll.bind(this, verb) });
+  }
+
   async #run(verb: string, script: string, args: string[]): Promise<unknown[]> {
-    const reply = await this.#client
-      .run(verb, script, this.#keys, this.#argsOf(args))
-      .catch((error: unknown) => {
-        // A permission may have been withdrawn. The next handle then asks Redis again.
-        if (!(error instanceof BrokerError && error.unchanged)) this.#permissions.forget();
-        throw error;
-      });
+    const sent = this.#client.run(verb, script, this.#keys, this.#argsOf(args));
+    return this.#checked(verb, await sent.catch((error: unknown) => this.#rethrow(error)));
+  }
+
+  async #runAll(verb: string, script: string, steps: readonly string[][]): Promise<unknown[][]> {
+    if (steps.length === 1 || this.#client.runAll === undefined)
+      return await Promise.all(steps.map((args) => this.#run(verb, script, args)));
+    const lists = steps.map((args) => this.#argsOf(args));
+    const sent = this.#client.runAll(verb, script, this.#keys, lists);
+    const replies = await sent.catch((error: unknown) => this.#rethrow(error));
+    return replies.map((reply) => this.#checked(verb, reply));
+  }
+
+  #rethrow(error: unknown): never {
+    // A permission may have been withdrawn. The next handle then asks Redis again.
+    if (!(error instanceof BrokerError && error.unchanged)) this.#permissions.forget();
+    throw error;
+  }
+
+  /** Returns a script's reply if it begins with `ok`. */
+  #checked(verb: string, reply: unknown): unknown[] {
     if (!Array.isArray(reply)) throw this.#unexpectedReply(verb);
     if (reply[0] === "ok") return reply;
     if (reply[0] === "vanished") throw this.#refusal(verb, VANISHED);

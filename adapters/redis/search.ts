@@ -5,9 +5,12 @@
  */
 import type { JobState } from "../../src/broker.ts";
 import { BUILD_INDEX, SEARCH } from "./scripts/mod.ts";
+import { type ScriptCaller, stepsFor } from "./steps.ts";
 
-/** Runs a script on the queue. */
-export type ScriptCaller = (script: string, args: string[]) => Promise<unknown[]>;
+export type { ScriptCaller };
+
+/** The most steps in one request that builds an index. */
+const MAX_INDEX_STEPS = 16;
 
 /** The place in a reply of `SEARCH` that asks for an index. */
 const NEEDS_INDEX = -1;
@@ -38,9 +41,10 @@ export async function searchById(
 
 /** Indexes jobs until none is left, or until producers add them faster. */
 async function buildIndex(run: ScriptCaller): Promise<void> {
-  for (let before = Infinity; ; ) {
-    const left = Number((await run(BUILD_INDEX, []))[1]);
+  let [jobsPerStep, left] = [0, Infinity];
+  for (let before = left; ; before = left) {
+    const steps = stepsFor(left, jobsPerStep, () => [], MAX_INDEX_STEPS);
+    [, left, jobsPerStep] = (await run.all(BUILD_INDEX, steps)).at(-1) as [string, number, number];
     if (!(left > 0 && left < before)) return;
-    before = left;
   }
 }

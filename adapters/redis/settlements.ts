@@ -42,12 +42,14 @@ interface Group {
   /** Their indices in the request. */
   readonly positions: number[];
   /** True if they ack every delivery of the lease. */
-  acksLease: boolean;
+  readonly acksLease: boolean;
+  /** The script's work for them, in moved jobs. */
+  jobs: number;
 }
 
 interface SettlementPlan {
-  /** The script's arguments: the number of groups, then each group. */
-  readonly args: string[];
+  /** The script's arguments for each step: the number of groups, then each group. There is at least one step. */
+  readonly steps: string[][];
   /** Returns the results in the request's order, or `undefined` if the reply does not fit. */
   results(reply: unknown): SettleResult[] | undefined;
 }
@@ -56,16 +58,26 @@ interface SettlementPlan {
  * Groups settlements by lease. If a group acks its whole lease, it is sent as one number, however many jobs
  * it has. Other verdicts take effect in the request's order: retried jobs join the end of the queue one by
  * one.
+ *
+ * @param maxJobs the most jobs that one step moves, unless one verdict or the ack of one lease has more.
  */
 export function planSettlements(
   settlements: readonly Settlement[],
   lengths: ListLengths = new Map(),
+  maxJobs: number = Infinity,
 ): SettlementPlan {
-  const groups = groupByLease(settlements);
-  const args = [String(groups.length)];
+  const groups = groupByLease(settlements).flatMap((group) => cutGroup(group, settlements, maxJobs));
+  let args = ["0"];
+  let jobs = 0;
+  const steps = [args];
   for (const group of groups) {
+    if (jobs > 0 && jobs + group.jobs > maxJobs) {
+      [args, jobs] = [["0"], 0];
+      steps.push(args);
+    }
+    jobs += group.jobs;
+    args[0] = String(Number(args[0]) + 1);
     const members = group.positions.map((at) => settlements[at] as Settlement);
-    group.acksLease = acksWholeLease(members);
     if (group.acksLease) {
       const names = members.flatMap(({ delivery: { token, id, key } }) => [
         ...(token.endsWith(HOLDS_ID) ? [id] : []),
@@ -79,7 +91,7 @@ export function planSettlements(
       for (const arg of members.flatMap((one) => verdictArgs(one, length))) args.push(arg);
     }
   }
-  return { args, results: (reply) => readResults(groups, settlements, reply, lengths) };
+  return { steps, results: (reply) => readResults(groups, settlements, reply, lengths) };
 }
 
 /**
@@ -99,7 +111,7 @@ function groupByLease(settlements: readonly Settlement[]): Group[] {
       const isOrdered = ordered.has(leaseId);
       group = isOrdered ? lastOrdered : acked.get(leaseId);
       if (group?.leaseId !== leaseId) {
-        group = { leaseId, positions: [], acksLease: false };
+        group = { leaseId, positions: [], acksLease: false, jobs: 0 };
         groups.push(group);
         if (isOrdered) lastOrdered = group;
         else acked.set(leaseId, group);
@@ -108,6 +120,36 @@ function groupByLease(settlements: readonly Settlement[]): Group[] {
     group.positions.push(at);
   }
   return groups;
+}
+
+/** Returns a group in parts that fit into a step. The ack of a whole lease only moves the next jobs of keys. */
+function cutGroup(
+  { leaseId, positions }: Group,
+  settlements: readonly Settlement[],
+  maxJobs: number,
+): Group[] {
+  const members = positions.map((at) => settlements[at] as Settlement);
+  if (acksWholeLease(members)) {
+    const jobs = members.filter(({ delivery }) => delivery.key !== undefined).length;
+    return [{ leaseId, positions, acksLease: true, jobs }];
+  }
+  const parts: Group[] = [];
+  for (const at of positions) {
+    const jobs = workOf(settlements[at] as Settlement);
+    if (parts.length === 0 || (parts.at(-1) as Group).jobs + jobs > maxJobs)
+      parts.push({ leaseId, positions: [], acksLease: false, jobs: 0 });
+    const part = parts.at(-1) as Group;
+    part.positions.push(at);
+    part.jobs += jobs;
+  }
+  return parts;
+}
+
+/** Returns the work of a verdict, in moved jobs. */
+function workOf({ delivery, verdict }: Settlement): number {
+  const { kind, enqueue = [], messages = [], writes = [] } = verdict;
+  const extras = enqueue.length + messages.length + writes.length + (delivery.key === undefined ? 0 : 2);
+  return (kind === "ack" ? 1 / 3 : 1) + extras / 3;
 }
 
 /** Returns the number of a delivery within its lease, from 1. */

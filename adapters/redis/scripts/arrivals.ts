@@ -1,5 +1,8 @@
 import { lua } from "./lua.ts";
 
+/** Bytes that are not UTF-8 count this many times, because a script has to escape them. */
+const BINARY_WEIGHT = 8;
+
 /** The Lua code that makes jobs ready which come from elsewhere: due ones, and those of other producers. */
 export const ARRIVALS = lua`
 -- Adds jobs that are due to the end of their levels, or to the lines of their keys.
@@ -21,24 +24,27 @@ local function undelay(records, others)
   append(others or records)
 end
 
+-- Returns the work of making this record, in bytes of text.
+local function weight_of(record)
+  local _, from = parse(record)
+  return #record * (contains('xX', string.sub(record, from - 2, from - 2)) and ${BINARY_WEIGHT} or 1)
+end
+
 -- Turns bodies in the inbox into jobs, at least one. True if some are left.
 local function move_inbox(limit, most_bytes)
-  local bodies, bytes = {}, 0
-  local next_body = call('LINDEX', INBOX, 0)
-  while next_body and #bodies < limit and bytes < most_bytes do
-    bodies[#bodies + 1] = next_body
-    bytes = bytes + #next_body
-    next_body = call('LINDEX', INBOX, #bodies)
-  end
-  if #bodies == 0 then return false end
-  local number = places(state, #bodies)
-  for i, body in ipairs(bodies) do
-    bodies[i] = adopt(body, number, 'inbox:' .. whole(now()) .. ':' .. whole(number), false)
+  local body = call('LINDEX', INBOX, 0)
+  if not body then return false end
+  local number, records, bytes = places(state, limit), {}, 0
+  while body and #records < limit and bytes < most_bytes do
+    local record = adopt(body, number, 'inbox:' .. whole(now()) .. ':' .. whole(number), false)
+    records[#records + 1] = record
     number = number + 1
+    bytes = bytes + weight_of(record)
+    body = call('LINDEX', INBOX, #records)
   end
-  push(ready(1), bodies)
-  on_commit({'LPOP', INBOX, #bodies})
-  return next_body and true
+  push(ready(1), records)
+  on_commit({'LPOP', INBOX, #records})
+  return body and true
 end
 
 -- Returns the payload, the id and the time in an envelope of utopia-php/queue, or nil for anything else.
@@ -60,7 +66,7 @@ local function move_source(limit)
   local most = math.max(1, math.min(limit, math.floor(MAX_MOVED / state.largest)))
   local elements = pop == 'LPOP' and call('LRANGE', SOURCE, 0, most - 1) or call('LRANGE', SOURCE, -most, -1)
   if #elements == 0 then return false end
-  local number, records = places(state, #elements), {}
+  local number, records, bytes = places(state, #elements), {}, 0
   for i = 1, #elements do
     local element = elements[pop == 'LPOP' and i or #elements + 1 - i]
     local body, id, at = element, nil, nil
@@ -68,6 +74,8 @@ local function move_source(limit)
     id = id or 'source:' .. whole(now()) .. ':' .. whole(number)
     records[i] = adopt(body or element, number, id, not body, at)
     number = number + 1
+    bytes = bytes + weight_of(records[i])
+    if bytes >= MAX_MOVED then break end
   end
   push(ready(1), records)
   on_commit({pop, SOURCE, #records})

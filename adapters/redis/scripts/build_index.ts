@@ -2,14 +2,14 @@ import { LOOKUP, MAX_UNINDEXED } from "./id_index.ts";
 import { exposing, lua } from "./lua.ts";
 import { script } from "./script.ts";
 
-/** One request indexes about this many jobs or bytes, so that it does not block Redis for long. */
-const MAX_JOBS = 4_000;
+/** One step indexes this many jobs, or about this many bytes. One command can move as many. */
+const MAX_JOBS = 500;
 const MAX_BYTES = 1_500_000;
 
 const STEPS = lua`
 local seen, bytes = 0, 0
 
--- Returns how many jobs to read next, or 0 if this request has read enough.
+-- Returns how many jobs to read next, or 0 if this step has read enough.
 local function page_size()
   if bytes >= ${MAX_BYTES} then return 0 end
   return math.min(${MAX_JOBS} - seen, math.max(1, seen, math.floor(${MAX_BYTES} / state.largest)))
@@ -49,7 +49,7 @@ local function index_set(key)
     index_range(key, -done - page, -done - 1)
     done = done + page
   end
-  -- Deleted jobs shift the others, so the next request reads a few again.
+  -- Deleted jobs shift the others, so the next step reads a few again.
   must({'HSET', QUEUE, progress, done < size and done - math.floor(math.min(done, seen) / 100) or 0})
   return math.max(0, size - done)
 end
@@ -71,7 +71,7 @@ local function move_list(key)
   return length
 end
 
--- Returns how many jobs are left.
+-- Returns how many jobs are left, and how many it has read.
 local function index_more()
   if not indexed_keys[DELAYED] then
     must({'HSET', QUEUE, 'indexed', 1})
@@ -79,7 +79,7 @@ local function index_more()
   end
   local left = index_set(DELAYED) + index_set(WAITING) + index_set(RETURNED)
   for level = 0, 2 do left = left + move_list(PREFIX .. 'ready:' .. level) end
-  return left
+  return left, seen
 end
 `;
 
@@ -89,7 +89,7 @@ export const INDEX_MORE = exposing(["index_more"], STEPS);
 /**
  * Indexes some more jobs, as `id_index.ts` describes. Redis keeps the progress, so any caller can continue.
  *
- * Argument: generation. Reply: `ok`, and how many jobs are left.
+ * Argument: generation. Reply: `ok`, how many jobs are left, and how many were read.
  */
 export const BUILD_INDEX = script(
   [LOOKUP, INDEX_MORE],

@@ -21,7 +21,7 @@ export const MAX_UNINDEXED = 500;
 /** The part that keeps indexes current. */
 export const INDEXING = lua`
 local function index_entry(record, score, field)
-  local where = field or whole(tonumber(score)) .. '|' .. (string.match(record, '^%d+') or '')
+  local where = field or whole(tonumber(score)) .. '|' .. string.sub(record, 1, (contains(record, '|') or 1) - 1)
   return (id_of(record) or '') .. '|' .. where
 end
 

@@ -17,7 +17,10 @@ import { lua } from "./lua.ts";
 export const IDS = lua`
 local function id_key(q, id) return q.prefix .. 'id:' .. id end
 -- Returns the id that a job holds until it has ended, or nil.
-local function held_id(record) return string.match(record, '^%d+|%d+|%d+|[01]|[012]|[tbx]|([^|]+)| ') end
+local function held_id(record)
+  local _, from, to = parse(record)
+  return from and string.sub(record, to + 2, to + 2) == ' ' and string.sub(record, from, to) or nil
+end
 
 -- Takes an id for a new job. True if it was free.
 local function take_id(q, id, window)

@@ -4,23 +4,18 @@
  * @module
  */
 
+import { AFTER_HEADER } from "../../../src/broker.ts";
 import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
 import { SPREAD_FORMAT } from "../format.ts";
+import { MAX_STEP_BYTES, MAX_STEP_JOBS } from "../steps.ts";
 import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
 import { GROUPS } from "./groups.ts";
-import { MAX_BYTES_PER_SCRIPT } from "./head.ts";
 import { ENDING_LEASES } from "./leases.ts";
 import { lua } from "./lua.ts";
 import { script } from "./script.ts";
 import { SWEEP } from "./sweep.ts";
-
-/** A redrive only copies, so it may move more than a claim. */
-const MAX_REDRIVEN_BYTES = 16 * MAX_BYTES_PER_SCRIPT;
-/** One call of CLEAR reads up to this many jobs or bytes, so that it does not block the server for long. */
-const MAX_CLEARED = 10_000;
-const MAX_CLEARED_BYTES = 64 * MAX_BYTES_PER_SCRIPT;
 
 /** Ends leases and returns their jobs. Arguments: generation; the leases' ids. Reply: `ok`. */
 export const ABANDON = script(
@@ -59,8 +54,8 @@ return {'ok', 1}
 );
 
 /**
- * Arguments: generation; the states. Reply: `ok`, how many jobs were removed, `1` if some are left, and the
- * queues with messages.
+ * Arguments: generation; the time of the first step, or `''`; the states. Reply: `ok`, how many jobs were
+ * removed, about how many are left, the queues with messages, and the time.
  *
  * Lists are removed as a whole, unless the queue has keys, groups, related jobs, tails, or ids that callers
  * chose. Then each job is read, to free its id, end its turn, delete its tail and tell its family.
@@ -68,14 +63,26 @@ return {'ok', 1}
 export const CLEAR = script(
   [ENDED, SWEEP, ADD, GROUPS],
   lua`
-local wanted, removed = {}, 0
+local started_at, wanted, removed = tonumber(arg()), {}, 0
 for name in arg do wanted[name] = true end
-local sweep = {jobs = ${MAX_CLEARED}, bytes = ${MAX_CLEARED_BYTES}, taken = {}}
-prepare()
+local sweep = {jobs = ${MAX_STEP_JOBS}, bytes = ${MAX_STEP_BYTES}, taken = {}}
+-- A job stays if it follows a group that an earlier step has completed.
+sweep.spares = started_at and state.grouped and function(record)
+  return header_at(record, '${AFTER_HEADER}') and tonumber(string.match(record, '^%d+|(%d+)') or 0) >= started_at
+end
 
-while wanted.done and has_room(sweep) and call('EXISTS', DONE) == 1 do
-  removed = removed + drop_done(1000)
-  sweep.jobs = sweep.jobs - 1000
+local function count_left()
+  local left = (wanted.done and call('ZCARD', DONE) or 0) + (wanted.dead and call('ZCARD', DEAD_ORDER) or 0)
+  if wanted.delayed then left = left + call('ZCOUNT', DELAYED, '(' .. whole(now()), '+inf') end
+  if not wanted.ready then return left end
+  for level = 0, 2 do left = left + call('LLEN', ready(level)) end
+  return left + call('ZCARD', RETURNED) + call('ZCARD', WAITING) + call('ZCOUNT', DELAYED, '-inf', whole(now()))
+end
+
+prepare()
+if wanted.done then
+  removed = drop_done(1000)
+  if call('EXISTS', DONE) == 1 then sweep.jobs = 0 end
 end
 if state.window or state.keys or state.grouped or state.related or state.format == '${SPREAD_FORMAT}' then
   if wanted.ready then
@@ -101,7 +108,8 @@ if is_complete and state.grouped then
     removed = removed + call('LLEN', key)
     call('UNLINK', key)
   end
-  wanted = {dead = wanted.dead}
+  wanted.ready = nil
+  wanted.delayed = nil
 end
 if is_complete and indexed_keys[DELAYED] and (wanted.ready or wanted.delayed) then
   call('UNLINK', DELAYED .. ':ids', RETURNED .. ':ids')
@@ -122,13 +130,13 @@ if is_complete and wanted.dead then
   call('UNLINK', DEAD, DEAD_ORDER, DEAD_IDS)
 end
 conclude()
-return {'ok', removed, is_complete and 0 or 1, announce_messages()}
+return {'ok', removed, is_complete and 0 or count_left() + 1, announce_messages(), whole(now())}
 `,
 );
 
 /**
  * Makes dead letters ready again, oldest first. Arguments: generation; limit; the ids, or none for all.
- * Reply: `ok`, how many, and `1` if it stopped early because of their size.
+ * Reply: `ok`, how many, and how many others are left.
  */
 export const REDRIVE = script(
   [ARRIVALS, ENDED, ADD, GROUPS],
@@ -144,7 +152,7 @@ if next(is_named) then table.sort(candidates) else candidates = call('ZRANGE', D
 prepare()
 local fields, stored, revived, bytes = {}, {}, {}, 0
 local wanted = math.min(limit, #candidates)
-while #fields < wanted and bytes < ${MAX_REDRIVEN_BYTES} do
+while #fields < wanted and bytes < ${MAX_STEP_BYTES} do
   local field = candidates[#fields + 1]
   local _, record = split_letter(call('HGET', DEAD, field) or SETTLED)
   fields[#fields + 1] = field
@@ -160,7 +168,7 @@ remove_dead(fields, stored)
 state.news = #revived > 0
 update_groups()
 conclude()
-return {'ok', #revived, #fields < wanted and 1 or 0}
+return {'ok', #revived, next(is_named) and #candidates - #fields or call('ZCARD', DEAD_ORDER)}
 `,
 );
 

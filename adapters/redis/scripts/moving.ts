@@ -66,20 +66,22 @@ return {'ok', sweep.taken}
 );
 
 /**
- * Arguments: generation; the id of the batch; the dedupe window; the queue's field `marked` that the jobs
- * need, or `0`; then the jobs, as in the list. Reply: `ok`, and how many were added.
+ * Arguments: generation; the id of the batch; the name of this step, or `''` for the last one; how many jobs
+ * the earlier steps added; the dedupe window; the queue's field `marked` that the jobs need, or `0`; then the
+ * jobs, as in the list. Reply: `ok`, and how many were added so far.
  */
 export const MOVE_IN = script(
   [ARRIVALS, ENDED, ADD, GROUPS],
   lua`
-local key, window, marked = PREFIX .. 'batch:' .. arg(), arg(), arg()
-local before = call('GET', key)
+local batch, step, added, window, marked = PREFIX .. 'batch:' .. arg(), arg(), tonumber(arg()), arg(), arg()
+local key = batch .. step
+local before = call('GET', batch) or step ~= '' and call('GET', key)
 if before then return {'ok', tonumber(before)} end
 
 change.brings_jobs = true
 prepare()
 mark(state, marked)
-local due, chosen, added = {}, {}, 0
+local due, chosen = {}, {}
 for time in arg do
   local record = arg()
   local is_dead, id = contains(time, '|'), held_id(record)

@@ -30,8 +30,10 @@ export const QUEUE_RECORDS = script(
   lua`
 local NAMES, DUE = PREFIX .. 'records:names', PREFIX .. 'records:due'
 
--- Lua's own comparison follows the server's locale.
+-- Lua's own comparison is much faster, but in Redis it follows the server's locale.
+local compares_bytes = 'B' < 'a'
 local function is_before(first, second)
+  if compares_bytes then return first < second end
   for i = 1, #second do
     local a, b = string.byte(first, i) or -1, string.byte(second, i)
     if a ~= b then return a < b end

@@ -23,15 +23,44 @@ export const ID_PATTERN = "^%d+|%d+|%d+|.|.|.|([^|]+)|";
 
 /**
  * No pattern may run along a body, a result or a saved text: gopher-lua gives up after a million repetitions.
- * Search for the byte that ends the run instead.
+ * Search for the byte that ends the run instead. Code that runs for each job avoids patterns altogether,
+ * because one takes as long there as thirty plain searches.
  */
 export const RECORDS = lua`
 -- Reserves places in a queue, and returns the first.
 local function places(q, count) return must({'HINCRBY', q.prefix .. 'queue', 'place', count}) - count end
 local function place(number) return string.format('%012.0f', number) end
-local function leading_number(text) return tonumber((string.match(text, '^%d+'))) end
-local function id_of(record) return string.match(record, '${ID_PATTERN}') end
-local function level_of(record) return string.match(record, '^%d+|%d+|%d+|[01]|([012])|[tbxTX]|[^|]+|') end
+local function leading_number(text) return tonumber(string.sub(text, 1, (contains(text, '|') or 1) - 1)) end
+
+-- Returns the level of a record, and where its id begins and ends. Returns nil for a malformed one.
+local parse
+do
+-- Nearly all records have one of a few texts between their time and their id, at the same position.
+local levels = {}
+function parse(record)
+  local middle = string.sub(record, 27, 35)
+  local level, from = levels[middle], 36
+  if not (level and tonumber(string.sub(record, 1, 12))) then
+    level, from = string.match(record, '^%d+|%d+|%d+|[01]|([012])|[tbxTX]|()')
+    if from == 36 then levels[middle] = level end
+  end
+  local bar = level and string.find(record, '|', from, true)
+  if bar and bar > from then return level, from, bar - 1 end
+end
+end
+
+local function level_of(record) return (parse(record)) end
+local function id_of(record)
+  local _, from, to = parse(record)
+  return from and string.sub(record, from, to)
+end
+
+-- Returns the position behind the headers of a record, which begins at start in the text.
+local function headers_end(text, start)
+  local line = string.sub(text, start, string.find(text, '\n', start, true) or #text)
+  local last = contains(line, '\n') or #line + 1
+  return start - 1 + math.min(contains(line, '\r') or last, contains(line, '\t') or last)
+end
 
 -- Returns the first line of a dead letter, and its record.
 local function split_letter(letter)
@@ -41,6 +70,16 @@ end
 
 -- True if the bytes are UTF-8.
 local function is_text(bytes)
+  -- gopher-lua is too slow for the loop below. But its string.lower replaces each wrong byte by U+FFFD.
+  local replacement = string.lower('\255')
+  if #replacement == 3 then
+    local lowered, own, other = string.lower(bytes), 0, 0
+    while own and other do
+      own = string.find(bytes, replacement, own + 1, true)
+      other = string.find(lowered, replacement, other + 1, true)
+    end
+    return not other
+  end
   local at = string.find(bytes, '[\128-\255]')
   while at do
     local lead = string.byte(bytes, at)
@@ -55,7 +94,6 @@ local function is_text(bytes)
       high = 191
     end
     at = at + 1
-    -- Searches are slow in gopher-lua, which compiles the pattern each time.
     if (string.byte(bytes, at) or 0) < 128 then at = string.find(bytes, '[\128-\255]', at) end
   end
   return true
@@ -70,7 +108,7 @@ function escape(bytes)
     for byte = 128, 255 do escapes[string.char(byte)] = string.format('%%%02x', byte) end
   end
   -- In pieces, because gopher-lua copies the whole text for each replacement.
-  if #bytes <= 1024 then return (string.gsub(bytes, '[%%\128-\255]', escapes)) end
+  if #bytes <= 128 then return (string.gsub(bytes, '[%%\128-\255]', escapes)) end
   local half = math.floor(#bytes / 2)
   return escape(string.sub(bytes, 1, half)) .. escape(string.sub(bytes, half + 1))
 end
@@ -101,36 +139,47 @@ end
 
 -- Returns the first five fields of a record, and the text behind them. A malformed record is adopted first.
 local function read(record, id)
-  local number, at, attempts, suspect, level, rest =
-    string.match(record, '^(%d+)|(%d+)|(%d+)|([01])|([012])|()[tbxTX]|[^|]+|')
-  if not number then
+  local level, from = parse(record)
+  if not level then
     local new = places(state, 1)
     return read(adopt(record, new, id or ('malformed:' .. whole(now()) .. ':' .. whole(new)), true))
   end
-  return tonumber(number), at, tonumber(attempts), suspect, level, string.sub(record, rest)
+  local first = contains(record, '|')
+  local second = string.find(record, '|', first + 1, true)
+  return tonumber(string.sub(record, 1, first - 1)), string.sub(record, first + 1, second - 1),
+    tonumber(string.sub(record, second + 1, from - 8)), string.sub(record, from - 6, from - 6), level,
+    string.sub(record, from - 2)
 end
 
 -- Returns the id if it is taken while the job waits, the key, and true if a delayed job is in turn.
 local function marks(record)
-  local id, unique, at = string.match(record, '^%d+|%d+|%d+|[01]|[012]|[tbx]|([^|]+)|([ ~]?)()')
-  if not id then return end
-  local sign, key = string.match(record, '^([=>])([^|]+)|', at)
-  return unique == '~' and id, key, sign == '>'
+  local _, from, to = parse(record)
+  if not from then return end
+  local unique = string.sub(record, to + 2, to + 2)
+  local at = (unique == ' ' or unique == '~') and to + 3 or to + 2
+  local sign = string.sub(record, at, at)
+  local bar = (sign == '=' or sign == '>') and string.find(record, '|', at, true) or nil
+  return unique == '~' and string.sub(record, from, to), bar and string.sub(record, at + 1, bar - 1), sign == '>'
 end
 
 -- Returns where the value of a header begins in a record, with or without its place and time, and the JSON.
 local function header_at(record, name)
-  local from = string.match(record, '^[%d|]+[tbx]|[^|]+|[ ~]?()')
-  from = from and (string.match(record, '^[=>][^|]+|()', from) or from)
-  if not from or string.sub(record, from, from) ~= '{' then return end
-  local headers = string.sub(record, from, (string.find(record, '[\r\t\n]', from)))
-  local _, last = contains(headers, '"' .. name .. '":"')
+  local label = '"' .. name .. '":"'
+  local from = contains(record, label) and string.match(record, '^[%d|]+[tbx]|()')
+  local bar = from and string.find(record, '|', from, true)
+  if not bar then return end
+  from = string.match(record, '^|[ ~]?(){', bar) or string.match(record, '^|[ ~]?[=>][^|]+|(){', bar)
+  if not from then return end
+  local headers = string.sub(record, from, headers_end(record, from))
+  local _, last = contains(headers, label)
   return last and from + last, headers
 end
 
 -- Returns the record of a job with a key, with the sign that says whether it is delayed and in turn.
 local function signed(record, sign)
-  return (string.gsub(record, '^(%d+|%d+|%d+|.|.|.|[^|]+|[ ~]?)[=>]', '%1' .. sign))
+  local _, _, to = parse(record)
+  local at = to and string.match(record, '^[ ~]?()[=>]', to + 2)
+  return at and string.sub(record, 1, at - 1) .. sign .. string.sub(record, at + 1) or record
 end
 
 -- Returns the jobs with new places, behind all others.

@@ -11,10 +11,7 @@ import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
 import { SIGNAL_NAMES } from "./waits.ts";
 
-/**
- * One request of a search reads ready and delayed jobs until it has seen this many jobs or bytes. That blocks
- * Redis for about 14 ms.
- */
+/** One request of a search reads ready and delayed jobs until it has seen this many jobs or bytes. */
 const MAX_SEEN = 8_000;
 const MAX_SEEN_BYTES = 1_500_000;
 
@@ -25,10 +22,13 @@ local most_read = arg() == '1' and math.huge or ${MAX_UNINDEXED}
 local function wants(where) return contains(states, where) end
 local function found(where, detail, due) return {'ok', 0, 0, where, detail, due} end
 
+-- A plain search for this text rules out most jobs, and is faster than reading their ids.
+local field_of_id = '|' .. id .. '|'
+
 local function held_job()
   for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
     for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
-      if string.match(record, '${ID_PATTERN}') == id then
+      if contains(record, field_of_id) and string.match(record, '${ID_PATTERN}') == id then
         return {key = lease_key(lease), lease = lease, index = slot, record = record}
       end
     end
@@ -165,10 +165,12 @@ local function seek(command, key)
   end
   while seen.jobs < ${MAX_SEEN} and seen.bytes < ${MAX_SEEN_BYTES} and skip < most_read do
     local fitting = math.max(1, seen.jobs, math.floor(${MAX_SEEN_BYTES} / state.largest))
-    local most = math.min(${MAX_SEEN}, most_read - skip, fitting)
+    local most = math.min(${MAX_SEEN} - seen.jobs, most_read - skip, fitting)
     local some, fields = read_from_end(command, key, skip, most)
     for i = #some, 1, -1 do
-      if id_of(some[i]) == id then return some[i], true, fields and fields[i], i - #some - skip - 1 end
+      if contains(some[i], field_of_id) and id_of(some[i]) == id then
+        return some[i], true, fields and fields[i], i - #some - skip - 1
+      end
       seen.bytes = seen.bytes + #some[i]
     end
     seen.jobs = seen.jobs + #some

@@ -148,12 +148,14 @@ test("large bodies leave the inbox a few at a time, and a claim says that there 
     await settle(queue, reply.deliveries, ACK);
   }
   expect(bodies.map((body) => body.replace(/ß.*/, ""))).toEqual(idsOf("x", 8));
-  // Of smaller jobs, a claim moves up to 256 KiB, text or not.
+  // Of smaller jobs, a claim moves up to 256 KiB of text, and less of other bytes.
+  await push(queue, "inbox", ...Array(5).fill("x".repeat(65_536)));
+  expect([(await take(queue, 100)).length, (await take(queue, 100)).length]).toEqual([4, 1]);
   const random = crypto.getRandomValues(new Uint8Array(65_536));
   await push(queue, "inbox", ...Array.from({ length: 10 }, () => random));
-  expect((await take(queue, 100)).map((one) => bytes(one.body))).toEqual([random, random, random, random]);
-  expect(await inInbox(queue)).toBe(6);
-  expect((await drain(queue)).length).toBe(6);
+  expect((await take(queue, 100)).map((one) => bytes(one.body))).toEqual([random]);
+  expect(await inInbox(queue)).toBe(9);
+  expect((await drain(queue)).length).toBe(9);
 });
 
 test("peek reads only a few megabytes of a large inbox, and shows its first jobs", async () => {

@@ -151,7 +151,7 @@ describe("settlements", () => {
 
   test("are one word if a whole lease is acked, in any order", () => {
     const plan = planSettlements([3, 1, 2].map((slot) => settlement(delivery("a", slot, 3))));
-    expect(plan.args).toEqual(["1", "a", "3", "0"]);
+    expect(plan.steps.flat()).toEqual(["1", "a", "3", "0"]);
     expect(plan.results(["D"])).toEqual(["done", "done", "done"]);
     // The letters are in the order of the slots, and the results in that of the request.
     expect(plan.results(["ldd"])).toEqual(["done", "lost", "done"]);
@@ -159,7 +159,7 @@ describe("settlements", () => {
 
   test("are listed one by one otherwise", () => {
     const twice = [1, 1].map((slot) => settlement(delivery("a", slot, 2)));
-    expect(planSettlements(twice).args).toEqual(["1", "a", "0", "2", "1a", "1a"]);
+    expect(planSettlements(twice).steps.flat()).toEqual(["1", "a", "0", "2", "1a", "1a"]);
     const mixed = [
       settlement(delivery("a", 1, 3), { kind: "retry", delayMs: 1.2 }),
       settlement(delivery("b", 1, 1)),
@@ -167,10 +167,23 @@ describe("settlements", () => {
       settlement(delivery("a", 2, 3), { kind: "release" }),
     ];
     const plan = planSettlements(mixed);
-    expect(plan.args).toEqual(["2", "a", "0", "3", "1r2", "3d", '"no\\n"', "a-3", "2g", "b", "1", "0"]);
+    expect(plan.steps.flat()).toEqual([
+      "2",
+      "a",
+      "0",
+      "3",
+      "1r2",
+      "3d",
+      '"no\\n"',
+      "a-3",
+      "2g",
+      "b",
+      "1",
+      "0",
+    ]);
     expect(plan.results(["dld", "L"])).toEqual(["done", "lost", "lost", "done"]);
     const unrun = settlement(delivery("a", 1, 1), { kind: "dead", error: "no", attempts: 12 });
-    expect(planSettlements([unrun]).args).toEqual(["1", "a", "0", "1", "1d12", '"no"', "a-1"]);
+    expect(planSettlements([unrun]).steps.flat()).toEqual(["1", "a", "0", "1", "1d12", '"no"', "a-1"]);
   });
 
   test("carry saved texts, results and the next jobs", () => {
@@ -180,7 +193,9 @@ describe("settlements", () => {
     ];
     const keep = { forMs: 0.5, most: 9, result: "1" };
     const argsOf = (verdict: Settlement["verdict"]) =>
-      planSettlements([{ delivery: delivery("a", 1, 1), verdict }]).args.slice(4);
+      planSettlements([{ delivery: delivery("a", 1, 1), verdict }])
+        .steps.flat()
+        .slice(4);
     const next = ["next", "5", "3|g|1", "2u", "0|0|1|t|b| {}\nb"];
     expect(argsOf({ kind: "ack", enqueue, saved: "x" })).toEqual(["1a*1", ...next]);
     expect(argsOf({ kind: "ack", enqueue, keep, saved: "x" })).toEqual([
@@ -190,9 +205,9 @@ describe("settlements", () => {
     expect(argsOf({ kind: "retry", delayMs: 2, isFree: true, saved: "\n" })).toEqual(["1f2+", '"\\n"']);
     expect(argsOf({ kind: "save", saved: "" })).toEqual(["1s+", '""']);
     // Nothing to tell Redis about a text that ends with its job.
-    expect(planSettlements([settlement(delivery("a", 1, 1), { kind: "ack", saved: "x" })]).args).toEqual([
-      ...["1", "a", "1", "0"],
-    ]);
+    expect(
+      planSettlements([settlement(delivery("a", 1, 1), { kind: "ack", saved: "x" })]).steps.flat(),
+    ).toEqual([...["1", "a", "1", "0"]]);
   });
 
   test("keep the order of the request, also over alternating leases", () => {
@@ -204,7 +219,7 @@ describe("settlements", () => {
       settlement(delivery("a", 2, 2)),
       settlement(delivery("c", 2, 2)),
     ]);
-    expect(plan.args.join(" ")).toBe("4 a 0 1 1r0 c 2 0 b 0 1 1r0 a 0 1 2a");
+    expect(plan.steps.flat().join(" ")).toBe("4 a 0 1 1r0 c 2 0 b 0 1 1r0 a 0 1 2a");
     expect(plan.results(["d", "ld", "l", "d"])).toEqual(["done", "lost", "lost", "done", "done"]);
   });
 
