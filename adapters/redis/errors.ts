@@ -143,6 +143,12 @@ export function errorReply(verb: string, text: string, login = "token"): Request
   if (verb !== "enqueue" && DENIED.some((words) => text.includes(words))) {
     return missingRights("NOPERM in a script", login);
   }
+  if (text.includes("execution timed out")) {
+    const why =
+      "stopped a script half-way (execution timed out), as Upstash does after about 250 ms. No job is lost, " +
+      "but one may run twice. Try again, and if this recurs, send fewer jobs at once";
+    return new RequestFailure(why);
+  }
   for (const [quota, advice] of Object.entries(QUOTAS)) {
     if (text.includes(quota)) return new RequestFailure(`has reached a quota (${quota}); ${advice}`);
   }
