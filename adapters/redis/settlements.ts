@@ -106,7 +106,8 @@ function groupByLease(settlements: readonly Settlement[]): Group[] {
   let lastOrdered: Group | undefined;
   let group: Group | undefined;
   for (let at = 0; at < settlements.length; at++) {
-    const { leaseId } = (settlements[at] as Settlement).delivery;
+    const { delivery, verdict } = settlements[at] as Settlement;
+    const { leaseId } = delivery;
     if (group?.leaseId !== leaseId) {
       const isOrdered = ordered.has(leaseId);
       group = isOrdered ? lastOrdered : acked.get(leaseId);
@@ -118,6 +119,9 @@ function groupByLease(settlements: readonly Settlement[]): Group[] {
       }
     }
     group.positions.push(at);
+    // The script stores such a text last, so the next verdict would not see it.
+    if (verdict.kind === "save" && (verdict.enqueue ?? verdict.writes ?? verdict.messages))
+      group = lastOrdered = undefined;
   }
   return groups;
 }

@@ -18,6 +18,7 @@ import {
   settle,
   take,
 } from "../../adapters/conformance/steps.ts";
+import { OVERHEAD_BYTES } from "../../adapters/redis/enqueue_parts.ts";
 import { MAX_UNINDEXED } from "../../adapters/redis/scripts/id_index.ts";
 import type { BrokerQueue, FollowUp, NewJob, QueueRules, Settlement } from "../../src/broker.ts";
 import { MEMBER_HEADER } from "../../src/port/groups.ts";
@@ -64,7 +65,10 @@ export const FEATURES: Record<string, Features> = {
 /** Two queues in an empty Redis. */
 export async function newWorld(upstash: UpstashModel, { rules, options, isIndexed, hasRuns }: Features) {
   await upstash.send("FLUSHALL");
-  const broker = upstash.connect({ sources: { main: { list: "source" } }, maxRequestBytes: 100_000 });
+  const broker = upstash.connect({
+    sources: { main: { list: "source" } },
+    maxRequestBytes: OVERHEAD_BYTES + 28_000,
+  });
   const queue = broker.queue("main", { ...SETTINGS, rules }) as Required<BrokerQueue>;
   const other = broker.queue("other", { ...SETTINGS, rules }) as Required<BrokerQueue>;
   await Promise.all([queue.open(), other.open()]);

@@ -44,8 +44,10 @@ end
 
 -- Deletes the waiting jobs with this id, after flush has stored those of this batch. True if the id is free.
 local function replace(q, id, flush)
-  local records = try('LRANGE', id_key(q, id), 0, -1)
-  if #records == 0 then return not records.err end
+  local records = q.taken[id] == false and {} or try('LRANGE', id_key(q, id), 0, -1)
+  if records.err or q.taken[id] then return false end
+  for _, record in ipairs(q.tracked and q.tracked[id] or {}) do records[#records + 1] = record end
+  if #records == 0 then return true end
   flush()
   for _, record in ipairs(records) do
     if not (q.untracked and q.untracked[record]) then
@@ -66,26 +68,47 @@ local function take_done_id(q, id, window, done_at)
     if call('HGET', q.prefix .. 'dead', string.sub(member, #id + 2)) then return false end
   end
   if take_id(q, id, window) then return true end
-  if (tonumber((try('GET', key))) or 1) > 0 then return false end
-  must({'SET', key, '1', 'KEEPTTL'})
-  on_undo({'DECR', key})
+  if q.taken[id] or (tonumber((try('GET', key))) or 1) > 0 then return false end
+  q.taken[id] = true
+  if_stopped({'UNLINK', key})
+  on_stored(function()
+    must({'SET', key, '1', 'KEEPTTL'})
+    on_undo({'DECR', key})
+  end)
   on_commit({'PERSIST', key})
   return true
 end
 
--- Marks the queue for these jobs, and reads the lines of their keys.
-local function expect_jobs(q, jobs)
-  local keys = {}
+-- Finds out with one command that ids have no keys, as is usual.
+local function expect_ids(q, ids)
+  q.taken = q.taken or {}
+  in_parts(function(part)
+    local keys = {}
+    for i = 3, #part do keys[i - 2] = id_key(q, part[i]) end
+    if not keys[2] or call('EXISTS', unpack(keys)) > 0 then return end
+    for i = 3, #part do q.taken[part[i]] = q.taken[part[i]] or false end
+  end, '', '', ids)
+end
+
+-- Marks the queue for these jobs, and reads their ids and the lines of their keys. Returns their parsed marks.
+local function expect_jobs(q, jobs, front)
+  local parsed, keys, ids = {}, {}, {}
   for i = 1, #jobs, 2 do
-    if string.find(jobs[i], '[wl]') then mark(q, '2') end
-    if contains(jobs[i], 'c') then mark_related(q) end
-    if contains(jobs[i], '=') then
-      keys[#keys + 1] = string.match(jobs[i + 1], '^0|0|.|.|[^|]+|[ ~]?=([^|]+)|')
+    local when = jobs[i]
+    if not parsed[when] then
+      parsed[when] = {string.match(when, '^(%d+)([urwl]?%d*)(=?)c?$')}
+      if contains(when, 'w') or contains(when, 'l') then mark(q, '2') end
+      if contains(when, 'c') then mark_related(q) end
     end
+    if parsed[when][2] ~= '' then ids[#ids + 1] = id_of(front .. jobs[i + 1]) end
+    if parsed[when][3] ~= '' then keys[#keys + 1] = select(2, marks(front .. jobs[i + 1])) end
   end
-  if #keys == 0 then return end
-  mark(q, '1')
-  load(q, keys)
+  expect_ids(q, ids)
+  if keys[1] then
+    mark(q, '1')
+    load(q, keys)
+  end
+  return parsed
 end
 
 -- Cuts the JSON off the jobs' marks. Returns it by the positions of the jobs.
@@ -108,6 +131,7 @@ local function add_texts(q, texts)
     names[#names + 1] = texts[i]
     add_pair(scored, 0, texts[i])
   end
+  in_parts(if_stopped, 'HDEL', key, names)
   zadd(key .. ':names', scored)
   in_parts(on_undo, 'HDEL', key, names)
   in_parts(must, 'HSET', key, texts)
@@ -118,6 +142,7 @@ local function add(q, jobs, window, may_jump)
   local number, at = places(q, #jobs / 2), whole(now())
   local lists, later, digits, chosen, largest = {{}, {}, {}}, {}, {}, {}, 0
   local function flush()
+    measure(q, largest)
     for i, list in ipairs(lists) do to_ready(q, i - 1, list, may_jump) end
     zadd(q.prefix .. 'delayed', later)
     lists = {{}, {}, {}}
@@ -127,13 +152,14 @@ local function add(q, jobs, window, may_jump)
     if unique == 'u' then return take_id(q, id, window) end
     if contains(unique, 'r') then return take_done_id(q, id, window, tonumber(string.sub(unique, 2))) end
     if unique == 'l' then return replace(q, id, flush) end
-    return call('EXISTS', id_key(q, id)) == 0
+    return is_unheld(q, id)
   end
 
   local brought, texts = cut_texts(jobs), {}
-  expect_jobs(q, jobs)
+  if next(brought) then mark_runs(q) end
+  local parsed = expect_jobs(q, jobs, place(0) .. '|' .. at .. '|')
   for i = 1, #jobs, 2 do
-    local delay, unique, keyed = string.match(jobs[i], '^(%d+)([urwl]?%d*)(=?)c?$')
+    local delay, unique, keyed = unpack(parsed[jobs[i]])
     local record = place(number) .. '|' .. at .. '|' .. jobs[i + 1]
     local is_new = unique == '' or is_free(id_of(record), unique)
     digits[#digits + 1] = is_new and '0' or '1'
@@ -149,13 +175,12 @@ local function add(q, jobs, window, may_jump)
         track(q, record)
       elseif keyed == '' or admit(q, record) then
         table.insert(lists[tonumber(string.sub(jobs[i + 1], 5, 5)) + 1], record)
-        track(q, record)
+        track(q, record, true)
       end
     end
   end
   flush()
   add_texts(q, texts)
-  measure(q, largest)
   forget_done(q, chosen)
   return join(digits, '')
 end

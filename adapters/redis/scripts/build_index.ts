@@ -59,12 +59,14 @@ local function move_list(key)
   if length < ${MAX_UNINDEXED / 2} then return 0 end
   while length > 0 and page_size() > 0 do
     local records = call('LRANGE', key, 0, page_size() - 1)
+    local last = records[#records]
+    change.is_noted = true
     for i, record in ipairs(records) do
       if not level_of(record) then records[i] = record_of(read(record)) end
       count(record)
     end
     to_returned(state, records)
-    on_commit({'LPOP', key, #records})
+    pop(key, #records, last)
     commit()
     length = length - #records
   end

@@ -74,9 +74,11 @@ end
 
 -- Returns the records of a claim that was sent before, or nil. Some may be SETTLED.
 local function claimed_before(request)
-  local held = try('LRANGE', lease_key(request.id), 1, -1)
+  local held = try('LRANGE', lease_key(request.id), 0, -1)
   -- An ended lease is no list.
   if held.err then return {} end
+  -- A stopped claim may have left a counter without jobs.
+  if table.remove(held, 1) and #held == 0 then must({'UNLINK', lease_key(request.id)}) end
   if #held == 0 then return nil end
   must({'ZADD', LEASES, request.deadline, request.id})
   return with_appended(request.id, held, 1)
@@ -93,9 +95,9 @@ local function store_lease(request, taken, is_free)
     -- So a late copy of the claim takes nothing. A full Redis cannot remember that, and the claim goes on.
     try('SET', key, '*', 'PX', ${REMEMBER_LEASE_MS})
   else
-    push(key, {#records, unpack(records)})
-    zadd(LEASES, {request.deadline, request.id})
     if state.rules and not is_free then delivered(#records) end
+    store({'ZADD', LEASES, request.deadline, request.id}, {'ZREM', LEASES, request.id},
+      {'RPUSH', key, #records, unpack(records)}, {'UNLINK', key})
     state.freed = state.freed - #records
   end
   commit()

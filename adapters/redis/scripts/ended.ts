@@ -7,10 +7,10 @@ export const ENDED = lua`${REPORT}
 local function add_dead(line, record)
   local number = places(state, 1)
   local field = place(number)
-  must({'HSET', DEAD, field, line .. '\n' .. detach(record, field)})
-  on_undo({'HDEL', DEAD, field})
-  zadd(DEAD_ORDER, {whole(number), field})
-  zadd(DEAD_IDS, {0, id_of(record) .. '|' .. field})
+  local entry, letter = id_of(record) .. '|' .. field, line .. '\n' .. detach(record, field)
+  store({'ZADD', DEAD_ORDER, whole(number), field}, {'ZREM', DEAD_ORDER, field},
+    {'ZADD', DEAD_IDS, 0, entry}, {'ZREM', DEAD_IDS, entry},
+    {'HSET', DEAD, field, letter}, {'HDEL', DEAD, field})
 end
 
 -- Makes a dead letter of a job. The error is JSON. The claim counts as an attempt, unless their number is

@@ -20,10 +20,11 @@ local request, part, keep_ms = arg(), arg(), arg()
 local key, items = PREFIX .. 'part:' .. request .. ':' .. part, {}
 for item in arg do items[#items + 1] = item end
 change.brings_jobs = true
-push(key, {''})
-must({'DEL', key})
-push(key, items)
+local stale = must({'RPUSH', key, ''})
+on_undo({'DEL', key})
 must({'PEXPIRE', key, keep_ms})
+in_parts(must, 'RPUSH', key, items)
+must({'LPOP', key, stale})
 return {'ok'}
 `,
 );

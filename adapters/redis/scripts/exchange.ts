@@ -69,7 +69,7 @@ for _ = 1, tonumber(arg()) do
 end
 
 -- The memo is only a hint, so the exchange goes on without it.
-if memo then write({'HSET', QUEUE, 'memo', memo}) end
+if memo then set_last(state, 'memo', memo) end
 
 local verify = arg() == '1'
 local stats, memory = verify and info('stats') or '', verify and info('memory') or ''
@@ -84,7 +84,7 @@ if request.max > 0 then
 end
 -- The claim may have buried a member.
 update_groups()
-if state.has_messages and not state.refusal then next_due = 0 end
+if state.has_messages and not state.refusal or state.walk and next_due then next_due = 0 end
 
 conclude(#records, #records < request.max and next_due ~= 0)
 announce_messages()

@@ -2,12 +2,12 @@
  * The beginning of the enqueue script. It adds jobs that are ready, have no key, and have one priority.
  *
  * It runs before the rest of the script is even defined, for the reason in `fast_path.ts`. If Redis refuses a
- * write, or has seen the request before, it takes back the jobs, and the rest of the script begins anew.
+ * write, or has seen the request or an id before, it takes back the jobs, and the rest of the script begins anew.
  *
  * @module
  */
 import { REMEMBER_REQUEST_MS } from "../../kit/remembered.ts";
-import { FORMAT, SPREAD_FORMAT } from "../format.ts";
+import { FORMAT, NOTED_FORMAT, SPREAD_FORMAT } from "../format.ts";
 import { INFO } from "./checks.ts";
 import { lua } from "./lua.ts";
 import { MAX_ITEMS } from "./writes.ts";
@@ -22,7 +22,8 @@ local checks, has_marks = args[first - 6], false
 local is_plain = args[first - 5] == '' and args[first - 1] == '0'
 for i = first, #args, 2 do
   local when, record = args[i], args[i + 1]
-  is_plain = is_plain and (when == '0' or when == '0u' or string.find(when, '^0u?%[') ~= nil) and
+  is_plain = is_plain and (when == '0' or when == '0u' or string.sub(when, 1, 2) == '0[' or
+    string.sub(when, 1, 3) == '0u[') and
     string.byte(record, 5) == level
   has_marks = has_marks or when ~= '0'
   if #record > largest then largest = #record end
@@ -32,61 +33,79 @@ if is_plain then
   local try = redis.pcall${INFO}
   local prefix, window = string.sub(queue, 1, -6), args[first - 2]
   local list, request = prefix .. 'ready:' .. string.char(level), prefix .. 'request:' .. args[first - 3]
-  local records, ids, texts, names, scored, is_pushed = {}, {}, {}, {}, {}, false
-  local is_noted, own_generation, persistence = false, nil, ''
-  local function in_parts(send, command, key, items)
-    for at = 1, #items, ${MAX_ITEMS} do
-      send(command, prefix .. key, unpack(items, at, math.min(at + ${MAX_ITEMS - 1}, #items)))
-    end
+  -- writes are sent in order, and undos has the inverse of each. done counts those that were sent.
+  local writes, undos, progress = {}, {}, {done = 0}
+  local function plan(command, inverse)
+    writes[#writes + 1] = command
+    undos[#writes] = {inverse}
   end
-  -- Returns the digits of the reply, or nil if the queue needs the whole script.
-  local is_done, answer = pcall(function()
-    local format, generation, counted, known_size, known_window, kept =
-      unpack(call('HMGET', queue, 'format', 'generation', 'counted', 'largest', 'window', 'kept'))
-    if format ~= '${FORMAT}' and format ~= '${SPREAD_FORMAT}' or not counted then return end
+  -- Returns the reply, or nil if the queue needs the whole script.
+  local is_done, reply = pcall(function()
+    local format, generation, counted, known_size, known_window, kept, note, counter, runs, related, grouped =
+      unpack(call('HMGET', queue, 'format', 'generation', 'counted', 'largest', 'window', 'kept', 'note', 'place',
+        'runs', 'related', 'grouped'))
+    if format ~= '${FORMAT}' and format ~= '${SPREAD_FORMAT}' or not counted or note and note ~= '' then return end
     if not generation or args[1] ~= '' and args[1] ~= generation then return end
-    own_generation = generation
+    local persistence, number = '', tonumber(counter or 0)
     if checks ~= '' then
       local policy = string.find(checks, 'eviction') and string.match(info('memory'), 'maxmemory_policy:(%S+)')
       if policy and policy ~= 'noeviction' then return end
       persistence = info('persistence')
     end
-    -- Ids and records of a repeated request cannot be taken back. Other repeats show at the SET below.
-    local earlier = has_marks and call('GET', request)
-    if earlier then return earlier end
-    local clock, count, added, digits = call('TIME'), (#args - first + 1) / 2, 0, {}
-    local at = string.format('|%s%03d|', clock[1], math.floor(clock[2] / 1000))
-    local number = call('HINCRBY', queue, 'place', count) - count
-    if number >= 1e12 then return end
-    for n = 1, count do
-      local when, record = args[first + 2 * n - 2], args[first + 2 * n - 1]
-      local id = string.byte(when, 2) == ${"u".charCodeAt(0)} and string.match(record, '^0|0|.|.|([^|]+)|')
-      local is_new = not id or call('SET', prefix .. 'id:' .. id, '1', 'NX')
-      digits[n] = is_new and '0' or '1'
-      if is_new then
-        records[added + 1] = string.format('%012d', number + added) .. at .. record
-        added = added + 1
-        if id then ids[#ids + 1] = id end
-        if #when > 2 then
-          for _, item in ipairs(cjson.decode(string.sub(when, id and 3 or 2))) do texts[#texts + 1] = item end
-        end
+    if not number or number < 0 or number % 1 > 0 or number >= 1e12 then return end
+    local ids, id_keys, texts = {}, {}, {}
+    for i = first, has_marks and #args or 0, 2 do
+      local when, record = args[i], args[i + 1]
+      local id = string.byte(when, 2) == ${"u".charCodeAt(0)} and string.sub(record, 9, string.find(record, '|', 9, true) - 1)
+      if id then
+        if ids[id] then return end
+        ids[id] = true
+        ids[#ids + 1] = id
+        id_keys[#ids] = prefix .. 'id:' .. id
+      end
+      if #when > 2 then
+        for _, item in ipairs(cjson.decode(string.sub(when, id and 3 or 2))) do texts[#texts + 1] = item end
       end
     end
-    if ids[1] and window ~= known_window then call('HSET', queue, 'window', window) end
-    largest = 12 + #at + largest
-    if largest > (tonumber(known_size) or 1) then call('HSET', queue, 'largest', largest) end
-    for i = 1, #texts, 2 do
-      names[#names + 1] = texts[i]
-      scored[i] = 0
-      scored[i + 1] = texts[i]
+    -- Ids and records of a repeated request cannot be taken back. Other repeats show at its SET.
+    if has_marks and call('EXISTS', request, unpack(id_keys)) > 0 then return end
+
+    for from = 1, #texts, ${MAX_ITEMS} do
+      local last, names, scored = math.min(from + ${MAX_ITEMS - 1}, #texts), {}, {}
+      for i = from, last, 2 do
+        names[#names + 1] = texts[i]
+        scored[#scored + 1] = 0
+        scored[#scored + 1] = texts[i]
+      end
+      plan({'ZADD', prefix .. 'records:names', unpack(scored)}, {'ZREM', prefix .. 'records:names', unpack(names)})
+      plan({'HSET', prefix .. 'records', unpack(texts, from, last)}, {'HDEL', prefix .. 'records', unpack(names)})
     end
-    in_parts(call, 'ZADD', 'records:names', scored)
-    in_parts(call, 'HSET', 'records', texts)
-    is_pushed = added > 0 and call('RPUSH', list, unpack(records))
-    digits = added < count and table.concat(digits, '', 1, count) or ''
+    local clock, count, pushing = call('TIME'), (#args - first + 1) / 2, {'RPUSH', list}
+    local at = string.format('|%s%03d|', clock[1], math.floor(clock[2] / 1000))
+    for n = 1, count do pushing[n + 2] = string.format('%012d', number + n - 1) .. at .. args[first + 2 * n - 1] end
+    plan(pushing, {'RPOP', list, count})
+    undos[#undos][2] = {string.sub(pushing[3], 1, 13), 'LINDEX', list, -count}
+    for _, key in ipairs(id_keys) do plan({'SET', key, '1'}, {'UNLINK', key}) end
     local keep_ms = tonumber(window) > ${REMEMBER_REQUEST_MS} and window or '${REMEMBER_REQUEST_MS}'
-    is_noted = call('SET', request, digits, 'PX', keep_ms, 'NX')
-    if not is_noted then return end
+    plan({'SET', request, '', 'PX', keep_ms, 'NX'}, {'UNLINK', request})
+
+    local fields = {'place', string.format('%d', number + count),
+      'largest', math.max(12 + #at + largest, tonumber(known_size) or 1)}
+    if ids[1] and window ~= known_window then fields = {'window', window, unpack(fields)} end
+    if texts[1] then fields = {'runs', 1, unpack(fields)} end
+    -- See notes.ts.
+    local needs_note = texts[1] or runs or related or grouped or format ~= '${FORMAT}'
+    if needs_note then
+      fields = {'note', '1||', 'note:1', cjson.encode(undos),
+        'format', format == '${FORMAT}' and ${NOTED_FORMAT} or format, unpack(fields)}
+    end
+    call('HSET', queue, unpack(fields))
+    progress.closing = needs_note and {'HSET', queue, 'note', '', 'note:1', '', 'format', format, 'counted', 1}
+    if format ~= '${FORMAT}' then call('HDEL', queue, 'counted') end
+    for i, command in ipairs(writes) do
+      if not call(unpack(command)) then return end
+      progress.done = i
+    end
     -- See forget_done.
     if kept and ids[1] then
       local keys = {}
@@ -96,17 +115,15 @@ if is_plain then
       end
       if call('UNLINK', unpack(keys)) > 0 then try('ZREM', prefix .. 'done', unpack(ids)) end
     end
-    return digits
+    if needs_note then call(unpack(progress.closing)) end
+    return {'ok', generation, '', persistence}
   end)
-  if is_done and answer then
-    if is_pushed then call('PUBLISH', prefix .. 'wake', '1') end
-    return {'ok', own_generation, answer, persistence}
+  if is_done and reply then
+    call('PUBLISH', prefix .. 'wake', '1')
+    return reply
   end
-  if is_pushed then call('RPOP', list, #records) end
-  for _, id in ipairs(ids) do call('UNLINK', prefix .. 'id:' .. id) end
-  if is_noted then call('UNLINK', request) end
-  in_parts(try, 'HDEL', 'records', names)
-  in_parts(try, 'ZREM', 'records:names', names)
+  for i = progress.done, 1, -1 do call(unpack(undos[i][1])) end
+  if progress.closing then try(unpack(progress.closing)) end
 end
 end
 `;

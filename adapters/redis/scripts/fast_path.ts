@@ -9,7 +9,7 @@
  */
 
 import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
-import { FORMAT } from "../format.ts";
+import { FORMAT, NOTED_FORMAT } from "../format.ts";
 import { lua } from "./lua.ts";
 
 /** The part that the rest of the script uses too. */
@@ -65,10 +65,26 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
     call('SET', key, '', 'PX', '${REMEMBER_LEASE_MS}')
     settled[#settled + 1] = 'D'
     cursor = cursor + 3
+    if state.appends then try('UNLINK', PREFIX .. 'appended:' .. id) end
     -- An entry that stays behind is removed at its deadline.
     try('ZREM', LEASES, id)
-    if state.appends then try('UNLINK', PREFIX .. 'appended:' .. id) end
     return true
+  end
+
+  -- Moves the first jobs of a list to a lease. LMOVE and LTRIM are faster, but a token need not allow them.
+  local function move(list, key, records)
+    local needs_note = state.runs or state.related or state.grouped
+    if needs_note and #records == 1 then
+      call('RPUSH', key, 1)
+      return call('LMOVE', list, key, 'LEFT', 'RIGHT')
+    end
+    -- See notes.ts.
+    local note = needs_note and cjson.encode({{{'UNLINK', key}, {string.sub(records[1], 1, 13), 'LINDEX', list, 0}}})
+    if note then call('HSET', QUEUE, 'note', '1||', 'note:1', note, 'format', ${NOTED_FORMAT}) end
+    local refusal = error_in(try('RPUSH', key, #records, unpack(records))) or
+      error_in(try('LTRIM', list, #records, '-1')) and error_in(try('LPOP', list, #records))
+    if note then try('HSET', QUEUE, 'note', '', 'format', ${FORMAT}) end
+    if refusal then error(refusal, 0) end
   end
 
   -- Returns the reply if the rest of the request is a claim of plain jobs.
@@ -91,10 +107,8 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
     if #records == 0 then
       try('SET', key, '*', 'PX', '${REMEMBER_LEASE_MS}')
     else
-      call('RPUSH', key, #records, unpack(records))
-      -- LTRIM is faster, because it returns no jobs. A token need not allow it.
-      if error_in(try('ZADD', LEASES, deadline, id)) or
-        error_in(try('LTRIM', list, #records, '-1')) and error_in(try('LPOP', list, #records)) then
+      call('ZADD', LEASES, deadline, id)
+      if not pcall(move, list, key, records) then
         call('UNLINK', key)
         call('ZREM', LEASES, id)
         return

@@ -82,7 +82,13 @@ local function rewrite(job, record)
     on_commit(function() try('PUBLISH', PREFIX .. 'wake', '${CANCELLED}' .. id_of(record)) end)
   elseif job.key ~= DEAD then
     untrack(state, job.record)
-    track(state, record)
+    track(state, record, not job.field and job.key ~= DELAYED)
+    -- The old record may be overwritten before its id lets go of it.
+    local id = state.keys == '2' and marks(record)
+    if id then
+      if_stopped({'LREM', id_key(state, id), 0, job.record})
+      save_notes()
+    end
   end
   if job.field or job.index then
     local name, key = job.field and 'HSET' or 'LSET', job.key == WAITING and LINES or job.key
@@ -90,6 +96,8 @@ local function rewrite(job, record)
     must({name, key, at, line .. record, keeps_index = true})
     on_undo({name, key, at, line .. job.record, keeps_index = true})
   else
+    if_stopped({'ZREM', job.key, record})
+    save_notes()
     must({'ZADD', job.key, call('ZSCORE', job.key, job.record), record, keeps_index = true})
     on_undo(function() if insist({'ZREM', job.key, record, keeps_index = true}) then distrust(state) end end)
     on_commit({'ZREM', job.key, job.record, keeps_index = true})
@@ -99,6 +107,7 @@ end
 -- Stores the signals that were added to these jobs, and makes those ready that have the flag wakes.
 local function save_jobs(jobs)
   local woken, undelayed = {}, {}
+  if jobs[1] and not state.related then mark_runs(state) end
   for _, job in ipairs(jobs) do
     local record = job.record
     if job.added then record = with_waits(record, {signals = job.waits.signals .. job.added}) end

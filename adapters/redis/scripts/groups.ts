@@ -1,9 +1,10 @@
 /**
  * The Lua code for groups. `src/port/groups.ts` has their rules.
  *
- * A group is the hash `members:ID`. `groupText` writes its fields, except for the time `at`. The sorted set
- * `groups` lists the ids. In the pending job's queue, `pending` has `JOB|QUEUE|ID`. A queue that ever had a
- * member or a pending job has the field `grouped`, and other queues pay no command for groups.
+ * A group is the hash `members:ID`. `groupText` writes its fields, except for the time `at` and the queue
+ * `by` which it was last counted. The sorted set `groups` lists the ids. In the pending job's queue, `pending` has
+ * `JOB|QUEUE|ID`. A queue that ever had a member or a pending job has the field `grouped`, and
+ * other queues pay no command for groups.
  *
  * A change notes the events of its jobs, and calls `update_groups` as the last step before its commit.
  *
@@ -42,7 +43,7 @@ local function read_group(prefix, id)
     on_dead = on_dead, on_cancelled = on_cancelled, target = target, window = window, when = when,
     outer = rest <= #head and string.sub(head, rest),
     entry = job .. '|' .. string.match(prefix, '{([^}]+)}:$') .. '|' .. id,
-    restore = {'HSET', key, 'counts', counts, 'moving', moving},
+    restore = {is_shared = true, 'HSET', key, 'counts', counts, 'moving', moving},
   }
   return loaded[key]
 end
@@ -58,11 +59,10 @@ local function open_group(q, text)
   local id, counts, moving, head, json = unpack(lines)
   if read_group(q.prefix, id) then return end
   local key = q.prefix .. 'members:' .. id
-  must({'HSET', key, 'counts', counts, 'moving', moving, 'head', head, 'json', json,
-    'record', string.sub(text, from), 'at', whole(now())})
-  on_undo({'UNLINK', key})
-  zadd(q.prefix .. 'groups', {0, id})
   mark_grouped(q)
+  store({'ZADD', q.prefix .. 'groups', 0, id}, {'ZREM', q.prefix .. 'groups', id},
+    {'HSET', key, 'counts', counts, 'moving', moving, 'head', head, 'json', json,
+      'record', string.sub(text, from), 'at', whole(now())}, {'UNLINK', key})
   loaded[key] = nil
   local group = read_group(q.prefix, id)
   -- A producer may lack the rights for that queue. The job is added all the same, but cannot be found before.
@@ -75,10 +75,11 @@ end
 
 local function forget_group(group)
   loaded[group.key] = false
-  on_commit({'UNLINK', group.key})
-  on_commit({'ZREM', group.prefix .. 'groups', group.id})
+  -- It goes before its last member, without which it would never end.
+  table.insert(change.removals, 1, {is_shared = true, 'UNLINK', group.key})
+  on_commit({is_shared = true, 'ZREM', group.prefix .. 'groups', group.id})
   local target = reach(group.target)
-  if target then on_commit({'ZREM', target.prefix .. 'pending', group.entry}) end
+  if target then on_commit({is_shared = true, 'ZREM', target.prefix .. 'pending', group.entry}) end
 end
 
 -- Returns a group whose pending job is for this queue and has this id.
@@ -166,8 +167,10 @@ local function update_groups()
   -- Last, because a full database cannot take a count back.
   for key, group in pairs(loaded) do
     if group and group.has_changed then
-      must({'HSET', key, 'counts', join(group.counts, ','), 'moving', group.moving})
-      on_undo(group.restore)
+      -- A member in another queue may count before this queue's note is read. Then both counts stay.
+      local counts = join(group.counts, ',')
+      group.restore.only_if = {{counts, 'HGET', key, 'counts'}, {QUEUE, 'HGET', key, 'by'}}
+      store({'HSET', key, 'counts', counts, 'moving', group.moving, 'by', QUEUE}, group.restore)
     end
   end
   forget_events()

@@ -10,6 +10,7 @@
 import { DENIED } from "../errors.ts";
 import { NEWER_FORMAT, SPREAD_FORMAT } from "../format.ts";
 import { lua } from "./lua.ts";
+import { CLEAN_UP } from "./notes.ts";
 
 /**
  * The distance between levels in the scores of returned jobs. It is larger than any place, and level and
@@ -112,11 +113,11 @@ local function keep_indexes(prefix)
 end
 
 -- Returns the state of a queue, or nil and an error. Functions that work on any queue take it as q.
-local function read_state(prefix)
+local function read_state(prefix, is_clean)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
     'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related', 'kept', 'watched', 'urged',
-    'limited')
+    'limited', 'note', 'walk', 'runs')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
   if format and not string.find(format, '^[1-${SPREAD_FORMAT}]$') then
@@ -126,8 +127,13 @@ local function read_state(prefix)
     return nil, 'WRONGTYPE of the counter of places'
   end
   if fields[18] then keep_indexes(prefix) end
+  local note, counted = fields[27] ~= '' and fields[27], fields[12]
+  if note and not is_clean then${CLEAN_UP}
+    return read_state(prefix, true)
+  end
   return {
     prefix = prefix,
+    place = tonumber(counter) or 0,
     format = format,
     generation = fields[2],
     -- '1' for a pause with no end, or the time when it ends.
@@ -145,7 +151,10 @@ local function read_state(prefix)
     -- '1' if the queue ever had jobs with keys, '2' if it had some with NewJob.unique.
     keys = fields[11],
     -- Missing if counters may be wrong. See recount.ts.
-    counted = fields[12],
+    counted = not note and counted,
+    walk = not note and fields[28] ~= '' and fields[28],
+    -- Set once the queue has had a run, or a job with a wait or a signal. See notes.ts.
+    runs = fields[29],
     -- For these three see limits.ts.
     rules = fields[13],
     recent = fields[14],

@@ -8,10 +8,13 @@
  */
 import { lua } from "./lua.ts";
 
+/** One read looks for a line's first job behind at most this many gaps. */
+const MAX_GAPS = 100;
+
 export const TURNS = lua`
 -- True if it is the turn of the first job in a line.
 local function has_next(q, line)
-  return line.up == 0 and line.turn < (line.most or q.most) and length_of(line) > 0
+  return not q.is_frozen and line.up <= 0 and line.turn < (line.most or q.most) and length_of(line) > 0
 end
 
 local function any_has_next(q)
@@ -37,7 +40,7 @@ local function pick_rounds(q, most, is_claim)
     for _, key in ipairs(round) do
       local line = q.lines[key]
       -- With three gaps in the line, the job can be at any of the first four numbers.
-      local pick = {key = key, first = line.first, last = line.first + line.gaps}
+      local pick = {key = key, first = line.first, last = line.first + math.min(line.gaps, ${MAX_GAPS})}
       for number = pick.first, pick.last do fields[#fields + 1] = field_of(key, number) end
       picks[#picks + 1] = pick
       line.first = line.first + 1
@@ -56,7 +59,7 @@ local function next_jobs(q, most, is_claim)
   local records, starts = {}, {}
   while q.lines do
     local picks, fields = pick_rounds(q, most - #records, is_claim)
-    local found = read_fields(q, fields)
+    local found, has_missed = read_fields(q, fields), false
     for _, pick in ipairs(picks) do
       local line, number = q.lines[pick.key], pick.first
       -- The gaps before the job leave the line.
@@ -66,11 +69,18 @@ local function next_jobs(q, most, is_claim)
         line.gaps = line.gaps - 1
       end
       local field = field_of(pick.key, number)
-      records[#records + 1] = found[field] or ''
-      starts[#records] = line.starts
-      empty_field(q, field, records[#records])
+      if found[field] then
+        records[#records + 1] = found[field]
+        starts[#records] = line.starts
+        empty_field(q, field, found[field])
+      else
+        line.gaps = math.max(0, line.gaps - 1)
+        line.turn = line.turn - 1
+        line.up = 0
+        has_missed = true
+      end
     end
-    if #picks == 0 or not is_claim then break end
+    if #picks == 0 or not (is_claim or has_missed) then break end
   end
   return records, starts
 end
@@ -99,7 +109,8 @@ local function admit(q, record)
   if not key then return record end
   if in_turn then return signed(record, '=') end
   local line = line_of(q, key)
-  if line.up == 0 and line.turn < (line.most or q.most) and length_of(line) == 0 and line.starts <= now() then
+  local has_room = not q.is_frozen and line.up <= 0 and line.turn < (line.most or q.most)
+  if has_room and length_of(line) == 0 and line.starts <= now() then
     line.turn = line.turn + 1
     line.up = 1
     return record

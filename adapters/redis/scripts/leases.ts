@@ -9,13 +9,14 @@ export const ENDING_LEASES = lua`${APPENDED}${STOPPED}
 -- The outcome is '' if all were settled, and '*' if all were lost. A full database just forgets the lease.
 local function end_lease(id, outcome)
   local key = lease_key(id)
+  local commands = {{'SET', key, outcome, 'PX', ${REMEMBER_LEASE_MS}}, {'ZREM', LEASES, id}}
+  if state.appends then table.insert(commands, 2, {'UNLINK', PREFIX .. 'appended:' .. id}) end
   on_commit(function()
-    local refusal = insist({'SET', key, outcome, 'PX', ${REMEMBER_LEASE_MS}}) and insist({'UNLINK', key})
+    local refusal = insist(commands[1]) and insist({'UNLINK', key})
     -- An entry that stays behind is removed at its deadline.
-    if not refusal then insist({'ZREM', LEASES, id}) end
-    if not refusal and state.appends then insist({'UNLINK', PREFIX .. 'appended:' .. id}) end
+    for i = 2, refusal and 0 or #commands do insist(commands[i]) end
     return refusal
-  end)
+  end, commands)
 end
 
 -- Returns held jobs to their old places. With charge, the attempt counts and each job becomes a suspect.
@@ -28,7 +29,7 @@ local function put_back(records, charge)
       suspect = '1'
     end
     returned[i] = record_of(number, at, attempts, suspect, level, rest)
-    track(state, returned[i])
+    track(state, returned[i], true)
   end
   to_returned(state, returned)
   if not state.keys then return end

@@ -40,7 +40,7 @@ local function count_held(with_stopping)
 end
 
 local function save_held(q, held)
-  if held ~= q.held and insist({'HSET', q.prefix .. 'queue', 'held', held}) then distrust(q) end
+  if held ~= q.held then set_last(q, 'held', held) end
   q.held = held
   q.freed = 0
 end

@@ -7,6 +7,8 @@
  * - `waiting` is a sorted set of the fields of all waiting jobs, by their places in the queue.
  * - `paces` says when the next job of a key may be ready, if keys have a rate.
  *
+ * A line always spans its stored jobs. After a stopped script it may have more gaps than it knows of.
+ *
  * A script reads the lines that it needs, changes them in memory and saves them together. So a batch of jobs
  * needs the same commands however many keys it has.
  *
@@ -22,7 +24,15 @@ local function length_of(line) return line.last - line.first - line.gaps end
 -- Returns the counters of a line as they are stored, or false if its key has no jobs.
 local function text_of(line)
   return (line.turn > 0 or length_of(line) > 0) and
-    string.format('%d %d %d %d %d', line.turn, line.up, line.first, line.last, line.gaps)
+    string.format('%d %d %d %d %d', math.max(0, line.turn), math.max(0, line.up), line.first, line.last, line.gaps)
+end
+
+-- Returns a key's tally with or without a job. Each job in it is ' PLACE|'. See recount.ts.
+local function tallied(tally, record, is_up)
+  local entry = ' ' .. string.sub(record, 1, (contains(record, '|')))
+  local from, to = contains(tally, entry)
+  if from then return is_up and tally or string.sub(tally, 1, from - 1) .. string.sub(tally, to + 1) end
+  return is_up and tally .. entry or tally
 end
 
 -- Reads the lines of these keys into q.lines, unless they are there. A line has most and rate if its key has
@@ -54,15 +64,22 @@ local function load(q, keys)
     end
   end
   local paces = has_rate and read_many('ZMSCORE', q.prefix .. 'paces', missing) or {}
+  local tallies, parsed = q.held_by_key and read_many('HMGET', q.prefix .. 'tally', missing), {}
   for i, key in ipairs(missing) do
-    local turn, up, first, last, gaps = string.match(texts[i] or '0 0 0 0 0', '(%S+) (%S+) (%S+) (%S+) (%S+)')
+    local text, tally = texts[i] or '0 0 0 0 0', tallies and (tallies[i] or '')
+    parsed[text] = parsed[text] or {string.match(text, '(%S+) (%S+) (%S+) (%S+) (%S+)')}
+    local turn, up, first, last, gaps = unpack(parsed[text])
+    if tally and not q.is_frozen then
+      up = math.floor(#tally / (contains(tally, '|') or 1))
+      turn = up + (q.held_by_key[key] or 0)
+    end
     local own = limits[i]
     local rate = own and own.rate
     local starts = (rate or q.key_rate) and tonumber(paces[i]) or 0
     q.lines[key] = {
       turn = tonumber(turn), up = tonumber(up), first = tonumber(first), last = tonumber(last),
       gaps = tonumber(gaps), starts = starts, stored = texts[i], stored_starts = starts,
-      most = own and not q.ordered and own.running, rate = rate,
+      most = own and not q.ordered and own.running, rate = rate, tally = tally, stored_tally = tally,
     }
   end
 end
@@ -85,6 +102,12 @@ local function line_of(q, key)
     q.touched[#q.touched + 1] = key
   end
   return line
+end
+
+function keep_tally(q, record, is_up)
+  local _, key = marks(record)
+  local line = key and line_of(q, key)
+  if line then line.tally = tallied(line.tally, record, is_up) end
 end
 
 -- Returns the jobs in these fields, by field, as they will be after the commit.
@@ -145,28 +168,57 @@ local function leave_line(q, field, record)
   end
 end
 
-local function save_paces(q)
-  local key, items = q.prefix .. 'paces', {}
-  for _, name in ipairs(q.touched) do
-    local line = q.lines[name]
-    if line.starts ~= line.stored_starts then add_pair(items, string.format('%.3f', line.starts), name) end
-    line.stored_starts = line.starts
-  end
+local function save_paces(q, items)
+  local key = q.prefix .. 'paces'
   if #items == 0 then return end
   local forgotten = now() - math.max(q.key_rate and q.key_rate.perMs or 0, tonumber(q.limited or 0)) * ${KEY_SLACK}
   insist({'ZREMRANGEBYSCORE', key, '-inf', string.format('%.3f', forgotten)})
   in_parts(insist, 'ZADD', key, items)
 end
 
--- Makes the lines in memory a part of the current change.
-local function save_lines(q)
-  local lines, waiting = q.prefix .. 'lines', q.prefix .. 'waiting'
-  local set, order, joined, gone, deleted = {}, {}, {}, {}, {}
+-- Stores the jobs that have joined lines. Their counters come first, and still span the jobs that are gone.
+local function save_joined(q)
+  local lines, set, order, joined, spans = q.prefix .. 'lines', {}, {}, {}, {}
+  for field in pairs(q.gone) do
+    local bar = contains(field, '|')
+    local key, number = string.sub(field, 1, bar - 1), tonumber(string.sub(field, bar + 1))
+    local line = spans[key] or q.lines[key]
+    spans[key] = {
+      turn = line.turn, up = line.up, gaps = 0,
+      first = math.min(line.first, number), last = math.max(line.last, number + 1),
+    }
+  end
+  for _, key in ipairs(q.touched) do
+    local line = q.lines[key]
+    local text = text_of(spans[key] or line)
+    if text and text ~= line.stored then
+      add_pair(set, key, text)
+      line.stored = text
+    end
+  end
   for field, record in pairs(q.joined) do
     joined[#joined + 1] = field
     add_pair(set, field, record)
-    add_pair(order, string.match(record, '^%d+'), field)
+    add_pair(order, whole(leading_number(record)), field)
   end
+  in_parts(if_stopped, 'HDEL', lines, joined)
+  zadd(q.prefix .. 'waiting', order)
+  in_parts(function(command)
+    must(command)
+    -- The command has also replaced counters, so this script cannot go on with them after an undo.
+    on_undo(function()
+      in_parts(insist, 'HDEL', lines, joined)
+      distrust(q)
+      change.blocked = change.refusal
+    end)
+  end, 'HSET', lines, set)
+  q.joined = {}
+end
+
+-- Makes the lines in memory a part of the current change.
+local function save_lines(q)
+  if next(q.joined) then save_joined(q) end
+  local lines, set, gone, deleted, paces, tallies = q.prefix .. 'lines', {}, {}, {}, {}, {}
   for field in pairs(q.gone) do
     gone[#gone + 1] = field
     deleted[#deleted + 1] = field
@@ -176,30 +228,23 @@ local function save_lines(q)
     local text = text_of(line)
     if text ~= line.stored then
       if text then add_pair(set, key, text) else deleted[#deleted + 1] = key end
-      line.stored = text
     end
+    if line.starts ~= line.stored_starts then add_pair(paces, string.format('%.3f', line.starts), key) end
+    if line.tally ~= line.stored_tally then add_pair(tallies, key, line.tally) end
+    line.stored = text
+    line.stored_starts = line.starts
+    line.stored_tally = line.tally
   end
-  if #joined > 0 then
-    zadd(waiting, order)
-    in_parts(function(command)
-      must(command)
-      -- The command has also replaced counters, so this script cannot go on with them after an undo.
-      on_undo(function()
-        in_parts(insist, 'HDEL', lines, joined)
-        distrust(q)
-        change.blocked = change.refusal
-      end)
-    end, 'HSET', lines, set)
-    set = {}
-  end
+  q.gone = {}
   in_parts(on_commit, 'HDEL', lines, deleted)
-  in_parts(unindex, 'ZREM', waiting, gone)
+  in_parts(unindex, 'ZREM', q.prefix .. 'waiting', gone)
+  if #set + #paces + #tallies == 0 then return end
   -- Counters alone never fail a change, so jobs can be acked and deleted in a full database.
   on_commit(function()
-    in_parts(function(command) if insist(command) then distrust(q) end end, 'HSET', lines, set)
-    if q.key_rate or q.limited then save_paces(q) end
+    local function send(command) if insist(command) then distrust(q) end end
+    in_parts(send, 'HSET', lines, set)
+    in_parts(send, 'HSET', q.prefix .. 'tally', tallies)
+    save_paces(q, paces)
   end)
-  q.joined = {}
-  q.gone = {}
 end
 `;

@@ -1,10 +1,9 @@
+import { MAX_STEP_BYTES, MAX_STEP_JOBS } from "../steps.ts";
 import { INFO, PERMISSIONS } from "./checks.ts";
 import { lua } from "./lua.ts";
 import { NEW_RATES } from "./new_rates.ts";
+import { CALL_ALL } from "./recount.ts";
 import { script } from "./script.ts";
-
-/** New rules take effect at once for the keys of this many jobs, and for the others when one of them ends. */
-const MAX_CALLED = 10_000;
 
 /**
  * Opens the queue. Arguments: generation; the generation to set if there is none; `''` if a missing queue is
@@ -22,19 +21,24 @@ local founding, creates, rules, check_name = arg(), arg(), arg(), arg()
 local function set_rules()
   local had_limit = rules_of(state).perKey
   local old = state.key_rate
+  forget_outlook(DELAYED)
+  save_notes()
   if rules == '{}' then
     on_commit({'HDEL', QUEUE, 'rules'})
     state.rules = false
   else
     set_field(state, 'rules', rules)
   end
-  forget_outlook(DELAYED)
   state.decoded_rules = nil
   under_new_rate(rules_of(state).rate)
   under_new_key_rate(old, state.key_rate)
   -- The old limit may have held jobs back. conclude calls those of the touched keys.
   if had_limit and state.keys then
-    local keys = keys_of((in_line(state, 0, ${MAX_CALLED})))
+    local most = math.min(${MAX_STEP_JOBS}, math.ceil(${MAX_STEP_BYTES} / state.largest))
+    local records = in_line(state, 0, most - 1)
+    local keys = keys_of(records)
+    -- The next scripts call the others. A walk in an earlier stage gets there by itself.
+    if #records == most and (state.walk or '9') >= '${CALL_ALL}' then set_last(state, 'walk', '${CALL_ALL}') end
     load(state, keys)
     for _, key in ipairs(keys) do line_of(state, key) end
   end

@@ -72,7 +72,7 @@ end
 -- True if the key of a ready job has no room: its limit was lowered, or an urgent job runs in this one's place.
 -- Otherwise it notes the job in batch.unstarted, which counts those that their lines do not show as held yet.
 local function is_overtaken(batch, record)
-  if not (state.limited or state.urged) then return false end
+  if state.is_frozen or not (state.limited or state.urged) then return false end
   rules_of(state)
   local is_limited = state.limited and not state.ordered
   local key = (is_limited or state.urged and state.most < math.huge) and select(2, marks(record))
@@ -113,6 +113,7 @@ local function fill(batch)
       end
       local origin = origins and origins[i] or 2
       batch.taken[origin] = batch.taken[origin] + 1
+      batch.last[origin] = record
       if origin > 3 then table.insert(batch.returned, record) end
     end
     if #records > 0 then save_passed(normal, low) end
@@ -169,12 +170,12 @@ local function pick(request, is_plain)
   local batch = {
     max = state.rules and math.min(request.max, (room())) or request.max,
     bytes_left = request.most_bytes, most_record = request.most_record, is_plain = is_plain,
-    records = {}, returned = {}, unstarted = {}, taken = {0, 0, 0, 0, 0, 0},
+    records = {}, returned = {}, unstarted = {}, last = {}, taken = {0, 0, 0, 0, 0, 0},
   }
   fill(batch)
   if state.keys then take_turns(batch) end
   for i = 1, 3 do
-    if batch.taken[i] > 0 then on_commit({'LPOP', ready(i - 1), batch.taken[i]}) end
+    if batch.taken[i] > 0 then pop(ready(i - 1), batch.taken[i], batch.last[i]) end
   end
   in_parts(on_commit, 'ZREM', RETURNED, batch.returned)
   return batch.records, batch.is_full

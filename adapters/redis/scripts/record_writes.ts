@@ -100,11 +100,27 @@ local function change_records(send, remove, from, to)
   return #due / 2, #undue
 end
 
+-- Notes how to restore the records, because a text and its due time belong together. A page stands alone.
+local function note_restoring(old, new)
+  local names = {}
+  for _, name in ipairs(old.names) do
+    if not series_of(name) then names[#names + 1] = name end
+  end
+  if #names == 0 then return end
+  change.is_noted = true
+  if_stopped({'HSET', QUEUE, 'records', state.records or '|'})
+  change_records(if_stopped, if_stopped, new, {names = names, texts = old.texts, times = old.times, is_common = {}})
+  save_notes()
+end
+
 -- Replaces the batch old by new. The function remove gets the deletes: must, or on_commit.
 local function write_batch(old, new, remove)
   for _, name in ipairs(new.names) do
     if new.texts[name] and series_of(name) then raise_format() end
   end
+  -- A schedule's record says that its jobs are stored.
+  if state.lines and next(state.joined) then save_joined(state) end
+  note_restoring(old, new)
   on_undo(function() change_records(insist, insist, new, old) end)
   local timed, untimed = change_records(must, remove, old, new)
   local main = new.texts['${MAIN_RECORD}']
@@ -114,7 +130,7 @@ local function write_batch(old, new, remove)
   local version = main == nil and string.match(state.records or '|', '|([^|]*)') or version_in(main)
   local summary = (first[at + 1] or '') .. '|' .. version
   if summary == state.records then return end
-  set_field(state, 'records', summary)
   forget_outlook(DELAYED)
+  set_field(state, 'records', summary)
 end
 `;

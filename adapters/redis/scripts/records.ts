@@ -27,8 +27,6 @@ export const ID_PATTERN = "^%d+|%d+|%d+|.|.|.|([^|]+)|";
  * because one takes as long there as thirty plain searches.
  */
 export const RECORDS = lua`
--- Reserves places in a queue, and returns the first.
-local function places(q, count) return must({'HINCRBY', q.prefix .. 'queue', 'place', count}) - count end
 local function place(number) return string.format('%012.0f', number) end
 local function leading_number(text) return tonumber(string.sub(text, 1, (contains(text, '|') or 1) - 1)) end
 

@@ -76,8 +76,15 @@ local function lacks_save(lease, record, verdict)
 end
 
 -- Adds an entry to a lease's list. Returns the new length, or nil if the list has lost writes.
-local function add_entry(lease, entry, known_length)
-  local key = PREFIX .. 'appended:' .. lease
+-- A text says that the follow-ups of its save are stored, so it waits for them. No verdict of the change follows.
+local function add_entry(lease, entry, verdict)
+  local key, known_length = PREFIX .. 'appended:' .. lease, verdict.known_length
+  if verdict.follow_ups[1] then
+    local stored = call('LLEN', key)
+    if stored < known_length then return end
+    on_commit({only_if = {{stored, 'LLEN', key}}, 'RPUSH', key, entry})
+    return stored + 1
+  end
   local length = must({'RPUSH', key, entry})
   if length > known_length then
     on_undo({'RPOP', key})
@@ -93,7 +100,7 @@ local function save_text(lease, record, verdict)
   state.appended = nil
   if verdict.kind == 'p' then
     if not state.appends then set_field(state, 'appends', '1') end
-    length = add_entry(lease, slot .. verdict.saved, verdict.known_length)
+    length = add_entry(lease, slot .. verdict.saved, verdict)
     return length and record, length
   end
   local head, text = split_saved(record)
@@ -101,11 +108,16 @@ local function save_text(lease, record, verdict)
   if not head or text ~= '' and text >= string.sub(verdict.saved, 2, -2) then return record end
   local changed = with_last_text(lease, record, verdict)
   if state.appends then
-    length = add_entry(lease, slot, verdict.known_length)
+    length = add_entry(lease, slot, verdict)
     if not length then return end
   end
-  must({'LSET', lease_key(lease), slot, changed})
-  on_undo({'LSET', lease_key(lease), slot, record})
+  local command = {'LSET', lease_key(lease), slot, changed}
+  if verdict.follow_ups[1] then
+    on_commit(command)
+  else
+    must(command)
+    on_undo({'LSET', lease_key(lease), slot, record})
+  end
   return changed, length
 end
 `;

@@ -27,16 +27,22 @@ local function commit()
   if change.messages[1] then change.post_messages() end
   for _, q in ipairs(queues) do
     if q.lines and (q ~= state or next(q.joined) or next(q.gone)) then save_lines(q) end
-    if q.untracked then save_untracked(q) end
+    if q.tracked or q.untracked then save_tracking(q) end
+    q.taken = nil
   end
-  if #change.undos + #change.removals == 0 then return end
+  if #change.undos + #change.receipts + #change.removals == 0 then return end
+  if change.receipts[1] and change.undos[1] then save_notes() end
+  for _, work in ipairs(change.receipts) do work() end
+  change.receipts = {}
+  if change.removals[1] then note_removals() end
   local failure
   for i, removal in ipairs(change.removals) do
-    local refusal = not (failure and type(removal) == 'table' and removal.is_index) and insist(removal)
+    local refusal = not (failure and removal.is_index) and insist(removal.run or removal)
     -- Until something is deleted, the change can still be undone.
     if refusal and i == 1 then fail(refusal) end
     failure = failure or refusal
   end
+  reset_notes()
   change.undos = {}
   change.removals = {}
   state.has_unsaved_counters = state.keys or state.rules
@@ -103,10 +109,13 @@ end
 -- Returns the reply of main. If main fails, its current change is undone.
 local function run(main)
   local is_done, reply = pcall(main)
-  if is_done then return reply end
-  undo()
-  if state.has_unsaved_counters then distrust(state) end
-  local message = error_in(reply) or tostring(reply)
+  if not is_done then
+    undo()
+    if state.has_unsaved_counters then distrust(state) end
+  end
+  local refusal = close_notes()
+  if is_done and not refusal then return reply end
+  local message = is_done and refusal or error_in(reply) or tostring(reply)
   if is_denied(message) then try('HDEL', QUEUE, 'checked') end
   return {err = message}
 end
@@ -115,8 +124,8 @@ end
 const COMMON =
   WRITES +
   RECORDS +
-  TAILS +
   WAITS +
+  TAILS +
   INDEXING +
   IDS +
   READY +

@@ -48,7 +48,10 @@ export const POSTING = lua`
 local function post(q, batch)
   create(q, whole(now()) .. ':messages')
   mark_related(q)
-  push(q.prefix .. 'messages', batch)
+  in_parts(function(command)
+    local key, count = command[2], #command - 2
+    store(command, {only_if = {{command[3], 'LINDEX', key, -count}, {command[#command], 'LINDEX', key, -1}}, 'RPOP', key, count})
+  end, 'RPUSH', q.prefix .. 'messages', batch)
   q.has_messages = true
 end
 

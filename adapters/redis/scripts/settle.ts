@@ -67,10 +67,13 @@ local function keep_all(finished)
     local number, at, attempts, suspect, level, rest = read(job.record)
     local record = record_of(number, at, attempts + 1, suspect, level, rest)
     local id = id_of(record)
-    set_for(job.keep.ms, PREFIX .. 'done:' .. id, whole(now()) .. '|' .. job.keep.result .. '\n' .. record)
+    local key = PREFIX .. 'done:' .. id
+    -- No note undoes it: the job has succeeded, even if it runs again.
+    must({'SET', key, whole(now()) .. '|' .. job.keep.result .. '\n' .. record, 'PX', job.keep.ms})
+    on_undo({'UNLINK', key})
     add_pair(order, whole(first + i), id)
   end
-  zadd(DONE, order)
+  in_parts(must, 'ZADD', DONE, order)
 end
 
 -- Returns the job of a retry, or nil if it has joined the line of its key.
@@ -91,7 +94,7 @@ local function retry(record, delay, is_free, keeps_turn)
   local later = detach(record_of(places(state, 1), at, is_free and attempts or attempts + 1, '0', level, rest))
   if state.keys then later = turn_of_retry(later, delay, keeps_turn) end
   if not later then return end
-  track(state, later)
+  track(state, later, delay == 0)
   if delay == 0 then to_ready(state, level, {later}, true) else zadd(DELAYED, {whole(now() + delay), later}) end
 end
 
@@ -129,7 +132,7 @@ local function end_waits(record)
   if split_waits(record).signals ~= '' then
     local key = PREFIX .. 'ended:' .. id_of(record)
     -- An ack must work in a full database.
-    on_commit(function() insist({'SET', key, '', 'PX', ${ENDED_KNOWN_MS}}) end)
+    on_stored(function() insist({'SET', key, '', 'PX', ${ENDED_KNOWN_MS}}) end)
   end
   return with_waits(record, {children = '', signals = ''})
 end
@@ -154,6 +157,7 @@ local function carry_out(record, verdict, finished, follow_ups)
   end
   if not death.why and (verdict.kind == 'r' or verdict.kind == 'f') then
     local delay = verdict.number
+    if verdict.wait or verdict.saved and verdict.kind == 'f' then mark_runs(state) end
     if verdict.wait then record, delay = begin_wait(record, delay, verdict.wait) end
     return retry(record, delay, verdict.kind == 'f', verdict.keeps_turn)
   end
@@ -166,7 +170,7 @@ local function carry_out(record, verdict, finished, follow_ups)
   if verdict.keep or contains(record, '\r') then
     -- With NewJob.unique, the next job may be waiting already.
     local id = state.keys == '2' and marks(record)
-    if id and call('EXISTS', id_key(state, id)) == 1 then return forget_done(state, {id}) end
+    if id and not is_unheld(state, id) then return forget_done(state, {id}) end
     if not state.kept then insist({'HSET', QUEUE, 'kept', '1'}) end
     state.kept = '1'
   end

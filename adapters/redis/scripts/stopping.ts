@@ -33,10 +33,8 @@ local function stopped(lease, only_slot)
   end
   state.freed = state.freed + #jobs
   state.cancelled = others ~= '' and others
-  on_commit(function()
-    local command = others == '' and {'HDEL', QUEUE, 'cancelled'} or {'HSET', QUEUE, 'cancelled', others}
-    if insist(command) then distrust(state) end
-  end)
+  local command = others == '' and {'HDEL', QUEUE, 'cancelled'} or {'HSET', QUEUE, 'cancelled', others}
+  on_commit(function() if insist(command) then distrust(state) end end, {command})
   return true
 end
 `;

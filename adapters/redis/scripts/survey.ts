@@ -26,7 +26,7 @@ const MAX_QUEUES = 250;
 
 /** The part of every other script that keeps outlooks true. */
 export const FORGET_OUTLOOK = lua`
--- Call after a change of this key.
+-- Call before a change of this key.
 local function forget_outlook(key)
   for _, q in ipairs(queues) do
     if q.surveyed and key == q.prefix .. 'delayed' then
@@ -77,8 +77,9 @@ end
 
 -- Returns the reply for a queue without a usable outlook, or 'later' if it only gets one while it is idle.
 local function rebuild(q)
-  local format, generation, rules, records, surveyed, upgraded =
-    unpack(call('HMGET', q.hash, 'format', 'generation', 'rules', 'records', 'surveyed', 'upgraded'))
+  local format, generation, rules, records, surveyed, upgraded, note =
+    unpack(call('HMGET', q.hash, 'format', 'generation', 'rules', 'records', 'surveyed', 'upgraded', 'note'))
+  if note and note ~= '' then return 'unknown' end
   local is_current = format == '${FORMAT}' or format == '${SPREAD_FORMAT}'
   if not is_current or not generation or (rules or '{}') ~= q.rules then return 'unknown' end
   records = records or '|'

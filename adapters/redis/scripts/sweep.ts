@@ -69,7 +69,7 @@ local function sweep_ready(sweep)
     local key = ready(level)
     sweep_scores(sweep, RETURNED, scores_of(level))
     sweep_place(sweep, 'ready', function(from, count) return call('LRANGE', key, from, from + count - 1) end,
-      function(records) on_commit({'LPOP', key, #records}) end, true)
+      function(records) pop(key, #records, records[#records]) end, true)
   end
   sweep_scores(sweep, DELAYED, '-inf', whole(now()))
 end

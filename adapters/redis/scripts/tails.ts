@@ -29,14 +29,13 @@ local function whole_size(record) return #record + (select(2, tail_of(state, rec
 
 -- Returns the record to store in a shared key. The name is a new place, by default that of the record.
 local function detach(record, name)
-  local at = #record > ${MAX_TAIL_BYTES} and level_of(record) and string.find(record, '[\t\n]')
+  local at = #record > ${MAX_TAIL_BYTES} and level_of(record) and #record + 1 - #split_waits(record).tail
   local tail = at and string.sub(record, at) or ''
   -- Only runs, so that earlier releases can go on using the queues of plain jobs.
   if #tail <= ${MAX_TAIL_BYTES} or not contains(tail, '\\"run\\":') or string.byte(tail, 1) ~= 9 then return record end
   name = name or string.match(record, '^%d+')
   raise_format()
-  must({'SET', PREFIX .. 'tail:' .. name, tail})
-  on_undo({'UNLINK', PREFIX .. 'tail:' .. name})
+  store({'SET', PREFIX .. 'tail:' .. name, tail}, {'UNLINK', PREFIX .. 'tail:' .. name})
   return string.sub(record, 1, at) .. '@' .. name .. ':' .. whole(#tail) .. '\n'
 end
 

@@ -14,7 +14,7 @@ import { lua } from "./lua.ts";
 export const WAITS = lua`
 -- Returns names, children and signals as they are stored, and the head and the tail of the record.
 local function split_waits(record)
-  local first = string.find(record, '[\r\t\n]') or #record + 1
+  local first = headers_end(record, 1)
   local waits = {head = string.sub(record, 1, first - 1), names = '', children = '', signals = ''}
   local last = first
   if string.sub(record, first, first) == '\r' then

@@ -1,22 +1,29 @@
 /**
- * How scripts write, so that a refused command loses no job.
+ * How scripts write. **A script may end after any write, so store a job before anything says that it is stored,
+ * and stop saying so before you delete it.**
  *
- * Redis does not undo a script that fails, and any write may fail: at a quota, without a permission, or on a
- * key of the wrong type. So a script is a series of changes, such as "settle this lease" or "claim". A change
- * has two phases:
+ * Upstash stops a script after about 250 ms, and Redis may refuse any write: at a quota, without a permission, or
+ * on a key of the wrong type. Neither takes earlier writes back. So a script is a series of changes, such as
+ * "settle this lease" or "claim", and a change has three phases:
  *
- * 1. It stores jobs in their new places (`push`, `zadd`, `must`), and notes how to take that back
- *    (`on_undo`). It only notes what to delete (`on_commit`), so it still reads jobs in their old places.
- * 2. `commit` in `script.ts` deletes them there.
+ * 1. It stores jobs in their new places (`store`, `push`, `zadd`). An entry that leads to a job comes first,
+ *    and readers skip one that leads nowhere. The change still reads jobs in their old places.
+ * 2. `commit` in `script.ts` takes and frees their ids, and remembers the request (`on_stored`).
+ * 3. It then deletes the jobs in their old places (`on_commit`, `pop`).
  *
- * A change that fails in the first phase is undone. That takes deletes, which a full database allows. One
- * that fails in the second phase leaves a job in two places, never in none. If a counter cannot be kept
- * right, `distrust` makes the next script count again.
+ * Wherever that ends, a job is in one place or in two, and no id is taken without a job. The next script removes
+ * the copies that would do harm (`notes.ts`), and derives the counters again (`recount.ts`).
+ *
+ * A refusal can last, and each new try would add copies. So a script that meets one before the third phase undoes
+ * its change (`on_undo`). That takes deletes, which a full database allows.
+ *
+ * `tests/brokers/redis/stopped_scripts.test.ts` stops every script before each of its writes.
  *
  * @module
  */
 
 import { lua } from "./lua.ts";
+import { NOTES } from "./notes.ts";
 import { FORGET_OUTLOOK } from "./survey.ts";
 
 /** The most items in one command. The stack of gopher-lua holds 5,120 values. Even, so pairs stay whole. */
@@ -24,14 +31,19 @@ export const MAX_ITEMS = 1024;
 
 export const WRITES = lua`
 ${FORGET_OUTLOOK}
--- undos and removals hold commands, or functions that return an error if they fail.
+-- An action is a command, or a function that returns an error if it fails.
+-- is_noted: true in scripts that may leave no copies, even of plain jobs.
 -- refusal: the error that ended the first phase. blocked: an error that forbids all further storing.
 -- brings_jobs: true in scripts that a Redis with a full memory should refuse.
 -- messages: see sending.ts, which also adds the function post_messages.
 local change =
-  {undos = {}, removals = {}, messages = {}, refusal = false, blocked = false, brings_jobs = false}
+  {undos = {}, receipts = {}, removals = {}, messages = {}, refusal = false, blocked = false, brings_jobs = false}
 local function on_undo(action) change.undos[#change.undos + 1] = action end
-local function on_commit(action) change.removals[#change.removals + 1] = action end
+local function on_stored(work) change.receipts[#change.receipts + 1] = work end
+-- If the action is a function, noted lists the commands with which the next script can do the same.
+local function on_commit(action, noted)
+  change.removals[#change.removals + 1] = type(action) == 'table' and action or {run = action, noted = noted or {}}
+end
 -- For a delete in an index. It is left out after a failure, so that a job that stays can still be found.
 local function unindex(command)
   command.is_index = true
@@ -41,6 +53,12 @@ end
 -- Sends a write. Returns the answer, and the error if it is one.
 local function write(command)
   local for_index = indexed_keys[command[2]] and not command.keeps_index and index_command(command)
+  -- An index may lack a job, which its size shows. So it loses an entry before the job, and gains one after it.
+  if for_index and for_index[1] == 'ZREM' then
+    if error_in(try(unpack(for_index))) then try('UNLINK', for_index[2]) end
+    for_index = nil
+  end
+  forget_outlook(command[2])
   local answer = try(unpack(command))
   if error_in(answer) and contains(answer.err, 'OOM ') and not change.brings_jobs then
     -- Workers have to empty a full Redis. It lets a script go on that has begun with a harmless write.
@@ -50,7 +68,6 @@ local function write(command)
   if for_index and not error_in(answer) and error_in(try(unpack(for_index))) then
     try('UNLINK', for_index[2])
   end
-  if not error_in(answer) then forget_outlook(command[2]) end
   return answer, error_in(answer)
 end
 
@@ -107,29 +124,55 @@ local function add_pair(list, first, second)
   list[#list + 1] = second
 end
 
--- Adds items to the end of a list.
-local function push(key, items)
-  in_parts(function(command)
-    must(command)
-    on_undo({'RPOP', key, #command - 2})
-  end, 'RPUSH', key, items)
+${NOTES}
+-- Takes pairs of a write and the command that undoes it. Returns the answer to the last write.
+local function store(...)
+  local commands, answer = {...}, nil
+  for i = 2, #commands, 2 do if_stopped(commands[i]) end
+  save_notes()
+  for i = 1, #commands, 2 do
+    answer = must(commands[i])
+    on_undo(commands[i + 1])
+  end
+  return answer
 end
 
--- Adds new members to a sorted set. The items are pairs of a score and a member.
+-- Returns a command that deletes items at one end of a list. The innermost one shows whether it has run.
+local function popping(name, key, count, innermost)
+  local start = string.sub(tostring(innermost), 1, 13)
+  return {only_if = {{start, 'LINDEX', key, name == 'LPOP' and count - 1 or -count}}, name, key, count}
+end
+
+-- Adds records to the end of a list.
+local function push(key, items)
+  in_parts(function(command) store(command, popping('RPOP', key, #command - 2, command[3])) end, 'RPUSH', key, items)
+end
+
+-- Deletes the first records of a list at the commit.
+local function pop(key, count, last) on_commit(popping('LPOP', key, count, last)) end
+
+-- Adds members to a sorted set. The items are pairs of a score and a member. Returns how many are new.
 local function zadd(key, items)
+  local added = {count = 0}
   in_parts(function(command)
-    must(command)
     local inverse = {'ZREM', key}
     for i = 4, #command, 2 do inverse[#inverse + 1] = command[i] end
-    on_undo(inverse)
+    added.count = added.count + store(command, inverse)
   end, 'ZADD', key, items)
+  return added.count
 end
 
--- Stores a new key that expires.
-local function set_for(ms, key, value)
-  must({'SET', key, value, 'PX', ms})
-  on_undo({'UNLINK', key})
+-- Sets a new key once the change's jobs are stored.
+local function set_receipt(key, ...)
+  local command, inverse = {'SET', key, ...}, {'UNLINK', key}
+  if_stopped(inverse)
+  on_stored(function()
+    must(command)
+    on_undo(inverse)
+  end)
 end
+
+local function set_for(ms, key, value) set_receipt(key, value, 'PX', ms) end
 
 -- Sets a field of a queue's hash that has the same name in its state.
 local function set_field(q, name, value)
@@ -139,12 +182,15 @@ local function set_field(q, name, value)
   q[name] = value
 end
 
--- Notes that the counters of a queue may be wrong. It is a delete, so that it works in a full database.
-local function distrust(q) insist({'HDEL', q.prefix .. 'queue', 'counted'}) end
+local function mark_runs(q)
+  if not q.runs then set_field(q, 'runs', '1') end
+end
 
 local function undo()
+  void_notes()
   for i = #change.undos, 1, -1 do insist(change.undos[i]) end
   change.undos = {}
+  change.receipts = {}
   change.removals = {}
   change.messages = {}
 end

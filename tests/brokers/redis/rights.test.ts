@@ -46,7 +46,7 @@ async function failure(act: Promise<unknown>): Promise<BrokerError> {
   return error as BrokerError;
 }
 
-/** All commands that the scripts need. They can do without INFO, LTRIM and MGET. The rest are no commands. */
+/** All commands that the scripts need. They can do without the first six. The rest are no commands. */
 const COMMANDS = [
   ...new Set(
     Object.values(SCRIPTS)
@@ -55,9 +55,24 @@ const COMMANDS = [
   ),
 ].filter(
   (word) =>
-    !["INFO", "LTRIM", "MGET", "KEEPTTL", "LIMIT", "WITHSCORES", "REV", "WRONGTYPE", "EDDYFORMAT"].includes(
-      word,
-    ),
+    ![
+      "INFO",
+      "LTRIM",
+      "LMOVE",
+      "MGET",
+      "HSCAN",
+      "ZSCAN",
+      "COUNT",
+      "LEFT",
+      "RIGHT",
+      "POP",
+      "KEEPTTL",
+      "LIMIT",
+      "WITHSCORES",
+      "REV",
+      "WRONGTYPE",
+      "EDDYFORMAT",
+    ].includes(word),
 );
 
 test("a user with exactly the needed permissions can do everything", async () => {

@@ -13,6 +13,7 @@ import type { LuaScript, Report } from "./script.ts";
  */
 const FUNCTIONS: Readonly<Record<string, readonly string[]>> = {
   "cjson.decode": ["any"],
+  "cjson.encode": ["any"],
   // Another level puts the script's name before the message, and servers name scripts differently.
   error: ["any 0"],
   ipairs: ["any"],
