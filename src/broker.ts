@@ -569,11 +569,13 @@ export interface RequiredMethods {
    *
    * With `isShared`, other callers wait for this request. It should then fail as `unchanged` rather than wait
    * for somebody's transaction. Only used with `sharing`.
+   *
+   * With `mayBePartial`, the caller does not need `atomic`. A failed call may then have stored its first jobs.
    */
   enqueue(
     requestId: string,
     jobs: readonly NewJob[],
-    options?: { readonly isShared?: boolean | undefined },
+    options?: { readonly isShared?: boolean | undefined; readonly mayBePartial?: boolean | undefined },
   ): Promise<readonly Enqueued[]>;
 
   /**

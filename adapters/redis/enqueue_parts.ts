@@ -1,5 +1,5 @@
 /**
- * Splits an enqueue that is too large for one request.
+ * Splits an enqueue that is too large for one request, or for one script.
  *
  * @module
  */
@@ -7,6 +7,7 @@
 import { type NewGroup, type NewJob, PARENT_HEADER } from "../../src/broker.ts";
 import { fromSavedFollowUp, writeCounts } from "../kit/core.ts";
 import { newRecord } from "./record.ts";
+import { MAX_STEP_JOBS, stepsFor } from "./steps.ts";
 
 /** Room for everything in a request but the jobs: the script, keys and ids. */
 export const OVERHEAD_BYTES = 90_000;
@@ -88,4 +89,17 @@ export function splitIntoParts(jobs: readonly NewJob[], maxRequestBytes: number)
     partBytes += bytes;
   }
   return [...parts, part];
+}
+
+/** Returns the arguments of these jobs in steps. Plain jobs need only one. */
+export function splitIntoSteps(jobs: readonly NewJob[], args: string[]): string[][] {
+  if (jobs.every((job) => job.delayMs === 0 && !(job.dedupe || job.key || job.records || job.opens)))
+    return [args];
+  // Adding a job is half the work of moving one. Each has two arguments.
+  const size = 2 * (jobs.some((job) => job.unique === "latest") ? MAX_STEP_JOBS : 2 * MAX_STEP_JOBS);
+  return stepsFor(args.length, size, (from) => args.slice(from, from + size));
+}
+
+export function countJobs(args: readonly string[]): number {
+  return args.length / 2 - args.filter((arg) => arg === "open").length;
 }

@@ -108,14 +108,13 @@ export class HttpClient implements RedisClient {
     const first = await this.#replyTo(verb, send(steps, true));
     const unrun = steps.filter((_, at) => isUnknownScript(first[at]?.error));
     const second = unrun.length > 0 ? await this.#replyTo(verb, send(unrun, false)) : [];
-    return first.map((reply) => {
-      const { result, error } = (isUnknownScript(reply.error) && second.shift()) || reply;
+    const replies = first.map((reply) => (isUnknownScript(reply.error) && second.shift()) || reply);
+    const hasWorked = replies.some(({ result }) => Array.isArray(result) && result[0] === "ok");
+    return replies.map(({ result, error }) => {
       if (typeof error !== "string") return result;
       const { message, outcome } = errorReply(verb, error);
-      throw new RequestFailure(message, outcome === "refused" ? outcome : "unknown").during(
-        verb,
-        this.origin,
-      );
+      const failure = new RequestFailure(message, hasWorked ? "unknown" : outcome);
+      throw failure.during(verb, this.origin);
     });
   }
 

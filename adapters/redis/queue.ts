@@ -48,7 +48,7 @@ import {
   restartWarning,
   VANISHED,
 } from "./data_loss.ts";
-import { exceedsRequest, splitIntoParts } from "./enqueue_parts.ts";
+import { countJobs, exceedsRequest, splitIntoParts, splitIntoSteps } from "./enqueue_parts.ts";
 import { missingRights, RequestFailure } from "./errors.ts";
 import { changeGroup, listGroups } from "./groups.ts";
 import { clearJobs, redriveJobs } from "./manage.ts";
@@ -162,25 +162,37 @@ export class RedisQueue implements BrokerQueue {
     this.#isChecked = true;
   }
 
-  async enqueue(requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {
+  async enqueue(
+    requestId: string,
+    jobs: readonly NewJob[],
+    options?: { readonly mayBePartial?: boolean | undefined },
+  ): Promise<readonly Enqueued[]> {
     const parts = splitIntoParts(jobs, this.#connection.options.maxRequestBytes);
     for (let at = 0; at < parts.length - 1; at++) {
       const part = parts[at] as string[];
       await this.#run("enqueue", STAGE, [requestId, String(at + 1), String(KEEP_PART_MS), ...part]);
     }
     const checks = this.#isChecked ? [] : this.#firstChecks();
-    const [, generation, digits, persistence, receivers] = await this.#run("enqueue", ENQUEUE, [
-      checks.join(" "),
-      checks.length > 0 ? await this.#permissions.argument() : "",
-      this.#generation || this.#connection.randomId(),
-      requestId,
-      String(this.#settings.dedupeWindowMs),
-      String(parts.length - 1),
-      ...(parts[parts.length - 1] as string[]),
-    ]);
-    if (typeof generation !== "string" || typeof digits !== "string") {
-      throw this.#unexpectedReply("enqueue");
-    }
+    const checkArgs = [checks.join(" "), checks.length > 0 ? await this.#permissions.argument() : ""];
+    const founding = this.#generation || this.#connection.randomId();
+    const window = String(this.#settings.dedupeWindowMs);
+    const last = parts.at(-1) as string[];
+    const inSteps = options?.mayBePartial && parts.length === 1 && this.#client.runAll;
+    const steps = inSteps ? splitIntoSteps(jobs, last) : [last];
+    const nameOf = (step: number): string => (step === 0 ? requestId : `${requestId}|${step}`);
+    const replies = await this.#runAll(
+      "enqueue",
+      ENQUEUE,
+      steps.map((args, at) =>
+        at === 0
+          ? [...checkArgs, founding, requestId, window, String(parts.length - 1), ...args]
+          : ["", "", founding, nameOf(at), window, `request:${nameOf(at - 1)}`, ...args],
+      ),
+    );
+    const [, generation, first, persistence] = replies[0] ?? [];
+    if (typeof generation !== "string" || typeof first !== "string") throw this.#unexpectedReply("enqueue");
+    const digits = steps.map((args, at) => replies[at]?.[2] || "0".repeat(countJobs(args))).join("");
+    const receivers = replies.flatMap((reply) => reply[4] ?? []);
     this.#generation = generation;
     this.#isChecked = true;
     if (checks.length > 0) this.#permissions.pass();
@@ -342,7 +354,12 @@ export class RedisQueue implements BrokerQueue {
   async readRecords(query: RecordQuery): Promise<RecordPage> {
     const [, pairs, more] = await this.#run("readRecords", QUEUE_RECORDS, queryArgs(query));
     if (!Array.isArray(pairs)) throw this.#unexpectedReply("readRecords");
-    return readPage(pairs, more === 1);
+    const page = readPage(pairs, more === 1);
+    if (query.kind !== "named" || !page.hasMore || pairs.length === 0) return page;
+    // They do not fit into one reply.
+    const found = new Set(page.records.map(({ name }) => name));
+    const rest = await this.readRecords({ ...query, names: query.names.filter((name) => !found.has(name)) });
+    return { ...rest, records: [...page.records, ...rest.records] };
   }
 
   async writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {

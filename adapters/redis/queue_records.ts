@@ -14,9 +14,13 @@ import type {
 import { limitOf, recordSummaryOf } from "../kit/records.ts";
 import { jobArgs } from "./enqueue_parts.ts";
 
+/** The size of a page of due records. One script then writes them all, each with a job. */
+const MAX_DUE = 250;
+
 export function queryArgs(query: RecordQuery): string[] {
   if (query.kind === "named") return ["named", ...query.names];
-  return [query.kind, String(limitOf(query)), ...(query.kind === "range" ? [query.after, query.before] : [])];
+  if (query.kind === "due") return ["due", String(MAX_DUE)];
+  return ["range", String(limitOf(query)), query.after, query.before];
 }
 
 export function textAndDelay({ version, value, dueInMs }: Omit<RecordWrite, "ifVersion">): [string, string] {

@@ -182,7 +182,9 @@ export class Producer {
     const planned = await planEnqueue(this.#target, queue, jobs, group);
     const id = planned.jobs[0]?.opens?.id;
     try {
-      const enqueued = await this.#send(planned.queue, planned.jobs);
+      const enqueued = await this.#send(planned.queue, planned.jobs, {
+        mayBePartial: planned.jobs.length > 1,
+      });
       if (isEmpty) return [];
       return id === undefined ? enqueued : enqueued.map((one) => ({ ...one, group: id }));
     } catch (error) {
@@ -242,7 +244,7 @@ export class Producer {
       throw invalid("body", body, purpose, "expected a string or a Uint8Array");
     });
     await assertAllFit(queue, newJobs);
-    return this.#send(queue, newJobs, requestId);
+    return this.#send(queue, newJobs, { requestId });
   }
 
   /**
@@ -511,7 +513,7 @@ export class Producer {
   async #send(
     definition: QueueRef,
     given: readonly NewJob[],
-    requestId?: string,
+    { requestId, mayBePartial }: { requestId?: string | undefined; mayBePartial?: boolean } = {},
   ): Promise<readonly Enqueued[]> {
     if (given.length === 0) return [];
     let jobs = given;
@@ -534,7 +536,7 @@ export class Producer {
     while (done.length < jobs.length) {
       const { chunk, bytes } = nextChunk(jobs, sizesWithGroup, done.length, maxEnqueue);
       const name = requestId === undefined ? undefined : `${requestId}:${done.length}`;
-      const sent = await this.#sendChunk(queue, chunk, bytes, name);
+      const sent = await this.#sendChunk(queue, chunk, bytes, name, mayBePartial);
       if ("error" in sent) throw failure(queue.name, sent, done.length, chunk.length, jobs.length);
       const shown = sent.map((one, index) => (chunk[index]?.dedupe ? { ...one, id: shownId(one.id) } : one));
       done.push(...shown);
@@ -570,10 +572,16 @@ export class Producer {
   }
 
   /** Sends jobs that fit into one request. A call that its caller has named travels alone. */
-  async #sendChunk(queue: BrokerQueue, jobs: readonly NewJob[], bytes: number, name?: string): Promise<Sent> {
+  async #sendChunk(
+    queue: BrokerQueue,
+    jobs: readonly NewJob[],
+    bytes: number,
+    name?: string,
+    mayBePartial?: boolean,
+  ): Promise<Sent> {
     const [broker, platform] = [this.#broker, this.#platform];
     const to = { broker, platform, queue, requestTimeoutMs: this.#requestTimeoutMs };
-    const request = { id: name ?? this.#requestIds.next(), jobs };
+    const request = { id: name ?? this.#requestIds.next(), jobs, mayBePartial };
     if (name !== undefined || !supports(broker, "sharing"))
       return withRetries(to, request, await sendOnce(to, request));
     let shared = this.#shared.get(queue);

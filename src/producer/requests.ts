@@ -24,6 +24,8 @@ export interface EnqueueDestination {
 export interface EnqueueRequest {
   readonly id: string;
   readonly jobs: readonly NewJob[];
+  /** See the port's `enqueue`. */
+  readonly mayBePartial?: boolean | undefined;
 }
 
 /** Why a request's jobs are not known to be in the queue. */
@@ -40,13 +42,15 @@ export type Sent = readonly Enqueued[] | EnqueueFailure;
 /** Sends a request once. Never rejects. For `isShared`, see the port's `enqueue`. */
 export async function sendOnce(
   to: EnqueueDestination,
-  { id, jobs }: EnqueueRequest,
+  { id, jobs, mayBePartial }: EnqueueRequest,
   isShared = false,
 ): Promise<Sent> {
   const { broker, platform, queue, requestTimeoutMs } = to;
   try {
     const send = (): Promise<readonly Enqueued[]> =>
-      isShared ? queue.enqueue(id, jobs, { isShared }) : queue.enqueue(id, jobs);
+      isShared || mayBePartial
+        ? queue.enqueue(id, jobs, { isShared, mayBePartial })
+        : queue.enqueue(id, jobs);
     // Several jobs are left to all workers. Under load, separate requests also overlap better.
     const worker =
       jobs.length === 1 && jobs[0]?.delayMs === 0 ? localWorkerOf(broker, queue.name) : undefined;

@@ -46,10 +46,10 @@ export class SharedRequests {
   }
 
   /** Sends jobs that fit into one request. Never rejects. */
-  send({ id, jobs }: EnqueueRequest, bytes: number): Promise<Sent> {
+  send({ id, jobs, mayBePartial }: EnqueueRequest, bytes: number): Promise<Sent> {
     const keys = jobs.flatMap(({ key, unique, id }) => key ?? (unique ? id : []));
     return new Promise((resolve) => {
-      this.#waiting.push({ id, jobs, bytes, keys, resolve });
+      this.#waiting.push({ id, jobs, mayBePartial, bytes, keys, resolve });
       this.#plan(this.#inFlight > 0);
     });
   }
@@ -103,7 +103,10 @@ export class SharedRequests {
   async #carry(calls: readonly Call[]): Promise<void> {
     const to = this.#to;
     const isShared = calls.length > 1;
-    const request = isShared ? { id: this.#ids.next(), jobs: calls.flatMap(({ jobs }) => jobs) } : calls[0];
+    const mayBePartial = calls.every((call) => call.mayBePartial || call.jobs.length === 1);
+    const request = isShared
+      ? { id: this.#ids.next(), jobs: calls.flatMap(({ jobs }) => jobs), mayBePartial }
+      : calls[0];
     const startedAt = to.platform.now();
     for (const call of calls) for (const key of call.keys) this.#busyKeys.set(key, call);
     this.#inFlight += 1;

@@ -37,7 +37,8 @@ return {'ok'}
  *
  * Arguments: generation; what to check (any of the words `eviction` and `persistence`); the name for
  * `check_permissions`; the generation to set if there is none; request id; dedupe window in milliseconds;
- * number of stored parts. Then the jobs, as `add` takes them. A group to store is `open` and its text.
+ * number of stored parts, or the key that the previous step of this enqueue has set. Then the jobs, as `add`
+ * takes them. A group to store is `open` and its text.
  *
  * Reply: `ok`, the generation, and a digit for each job (1 for a duplicate), or `''` if there is no
  * duplicate. Then the section `persistence` of INFO after a check, and the queues with messages. If the check
@@ -48,9 +49,11 @@ export const ENQUEUE =
   script(
     [INFO, PERMISSIONS, ADD, GROUPS],
     lua`
-local checks, check_name, founding, request, window, parts =
-  arg(), arg(), arg(), arg(), arg(), tonumber(arg())
-change.brings_jobs = true
+local checks, check_name, founding, request, window, earlier = arg(), arg(), arg(), arg(), arg(), arg()
+local parts, is_later_step = tonumber(earlier) or 0, not tonumber(earlier)
+if is_later_step and call('EXISTS', PREFIX .. earlier) == 0 then return {'incomplete'} end
+-- A Redis whose memory had room for the first step takes the others too.
+change.brings_jobs = not is_later_step
 local refusal = not state.generation and optional(function() create(state, founding) end)
 if refusal then return is_denied(refusal) and {'unsafe', '', 'HSET'} or {err = refusal} end
 local denied, full = check_permissions(check_name)

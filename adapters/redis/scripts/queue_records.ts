@@ -12,6 +12,7 @@
  */
 import { MAX_RECORDS, MAX_RECORDS_LENGTH } from "../../../src/broker.ts";
 import { SPREAD_FORMAT } from "../format.ts";
+import { MAX_STEP_BYTES } from "../steps.ts";
 import { ADD } from "./add.ts";
 import { lua } from "./lua.ts";
 import { OTHER_QUEUES } from "./other_queues.ts";
@@ -81,7 +82,7 @@ local function other_args()
 end
 
 local kind = arg()
-if kind == 'named' then return read_page(other_args(), ${MAX_RECORDS}, math.huge) end
+if kind == 'named' then return read_page(other_args(), ${MAX_RECORDS}, ${MAX_STEP_BYTES}) end
 if kind ~= 'write' then
   local most = tonumber(arg())
   local names = kind == 'due' and call('ZRANGEBYSCORE', DUE, '-inf', whole(now()), 'LIMIT', 0, most + 1)

@@ -180,6 +180,7 @@ local function seek(command, key)
   return nil, false
 end
 
+local is_one_request = start == 1 and skip == 0
 local route = {{'ZRANGE', DELAYED}}
 if wants('ready') then
   if state.keys then route[2] = {'ZRANGE', WAITING} end
@@ -213,6 +214,7 @@ if group then
   end
   return found('delayed', '0|' .. pending[1] .. '|' .. pending[2], '')
 end
+if deed == 'cancel' and is_one_request then free_lost_id(id) end
 local reply = ended()
 if reply then return reply end
 if deed == 'signal' and call('EXISTS', PREFIX .. 'ended:' .. id) == 1 then return found('done', 'ended') end
