@@ -432,8 +432,13 @@ export interface ExchangeReply extends HistoryReply {
    * not read it. May be left out, and must be if such a job was cancelled or settled before.
    */
   readonly hasKept?: boolean | undefined;
-  /** Messages about data that the broker could not keep, such as a job's result. The worker logs them. */
-  readonly warnings?: readonly { readonly jobId: string; readonly message: string }[] | undefined;
+  /**
+   * Messages about data that the broker could not keep, such as a job's result. The worker logs them. With
+   * `isDead`, the job has become a dead letter, and the worker also calls `onError`.
+   */
+  readonly warnings?:
+    | readonly { readonly jobId: string; readonly message: string; readonly isDead?: boolean }[]
+    | undefined;
 }
 
 /** The number of jobs in each state. */

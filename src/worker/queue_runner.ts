@@ -11,6 +11,7 @@ import {
   MEMBER_HEADER,
   type Verdict,
 } from "../broker.ts";
+import { namedError } from "../define/on_error.ts";
 import { isSchedule, type ScheduleKeeper } from "../define/schedule.ts";
 import { readMembership } from "../job/groups/headers.ts";
 import { attemptOf, isNearLastAttempt, overrunOf, runsAlone } from "../job/saved.ts";
@@ -83,7 +84,11 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     // If the paused keys cannot be read, the request is repeated and brings the same jobs.
     const reading = reply.claimed && this.keys.refresh(reply.claimed);
     if (reading) await reading;
-    for (const { jobId, message } of reply.warnings ?? []) this.#warn(jobId, message);
+    for (const { jobId, message, isDead } of reply.warnings ?? []) {
+      this.#warn(jobId, message);
+      if (isDead)
+        context.failed(namedError("RefusedVerdictError", message), { kind: "job", id: jobId, isFinal: true });
+    }
     return reply;
   }
 
