@@ -95,8 +95,8 @@ export function splitIntoParts(jobs: readonly NewJob[], maxRequestBytes: number)
 export function splitIntoSteps(jobs: readonly NewJob[], args: string[]): string[][] {
   if (jobs.every((job) => job.delayMs === 0 && !(job.dedupe || job.key || job.records || job.opens)))
     return [args];
-  // Adding a job is half the work of moving one. Each has two arguments.
-  const size = 2 * (jobs.some((job) => job.unique === "latest") ? MAX_STEP_JOBS : 2 * MAX_STEP_JOBS);
+  // A job has two arguments. Without a key and `unique`, adding it is half the work of moving it.
+  const size = 2 * (jobs.some((job) => job.key ?? job.unique) ? MAX_STEP_JOBS : 2 * MAX_STEP_JOBS);
   return stepsFor(args.length, size, (from) => args.slice(from, from + size));
 }
 

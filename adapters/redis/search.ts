@@ -10,7 +10,7 @@ import { type ScriptCaller, stepsFor } from "./steps.ts";
 export type { ScriptCaller };
 
 /** The most steps in one request that builds an index. */
-const MAX_INDEX_STEPS = 16;
+const MAX_INDEX_STEPS = 20;
 
 /** The place in a reply of `SEARCH` that asks for an index. */
 const NEEDS_INDEX = -1;

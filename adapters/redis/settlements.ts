@@ -153,7 +153,7 @@ function cutGroup(
 function workOf({ delivery, verdict }: Settlement): number {
   const { kind, enqueue = [], messages = [], writes = [] } = verdict;
   const extras = enqueue.length + messages.length + writes.length + (delivery.key === undefined ? 0 : 2);
-  return (kind === "ack" ? 1 / 3 : 1) + extras / 3;
+  return (kind === "ack" ? 1 / 3 : kind === "dead" ? 2 : 1.5) + extras / 3;
 }
 
 /** Returns the number of a delivery within its lease, from 1. */

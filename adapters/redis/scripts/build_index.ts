@@ -2,8 +2,8 @@ import { LOOKUP, MAX_UNINDEXED } from "./id_index.ts";
 import { exposing, lua } from "./lua.ts";
 import { script } from "./script.ts";
 
-/** One step indexes this many jobs, or about this many bytes. One command can move as many. */
-const MAX_JOBS = 500;
+/** One step indexes this many jobs, or about this many bytes. */
+const MAX_JOBS = 400;
 const MAX_BYTES = 1_500_000;
 
 const STEPS = lua`

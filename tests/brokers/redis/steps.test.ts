@@ -18,7 +18,7 @@ const numbered = (count: number, optionsOf = (_n: number) => ({})) =>
 async function appOn(broker: Broker = redis.connect()) {
   const jobs = createJobs({ queues: [work], broker: () => broker, log: () => {} });
   apps.push(jobs);
-  const stored = redis.connect().queue("work", LONG);
+  const stored = broker.queue("work", LONG);
   await stored.open();
   return { jobs, broker, stored };
 }
@@ -33,7 +33,7 @@ const failingAt = (nth: number, text: string) =>
 
 test("a large backlog takes few requests", async () => {
   const count = sized(20_000, 100_000);
-  const { jobs, broker } = await appOn();
+  const { jobs, broker, stored } = await appOn();
   const within = async (jobsPerRequest: number, call: () => Promise<unknown>) => {
     const before = broker.requests;
     const result = await call();
@@ -51,11 +51,11 @@ test("a large backlog takes few requests", async () => {
   expect(await within(Infinity, () => jobs.cancel(work, "j1"))).toBe("ready");
   const page = await within(50_000, () => jobs.peek(work, { state: "ready", key: "k9999" }));
   expect(ids(page.jobs)).toEqual(["j19998", "j19999"]);
-  expect(await within(10_000, () => jobs.clear(work, { state: ["ready"] }))).toBe(count - 1);
+  expect(await within(10_000, () => stored.clear(["ready"]))).toBe(count - 1);
 });
 
 test("an enqueue whose second step fails keeps its order, and names its duplicates", async () => {
-  const { jobs, stored } = await appOn(failingAt(2, "'incomplete'"));
+  const { jobs, stored } = await appOn(failingAt(3, "'incomplete'"));
   await put(stored, job("j450", { dedupe: true, delayMs: 3_600_000 }));
   const results = await jobs.enqueueMany(
     work,
