@@ -132,6 +132,12 @@ export function errorReply(verb: string, text: string, login = "token"): Request
       "forbids undeclared keys in scripts, as Dragonfly does; start it with --default_lua_flags=allow-undeclared-keys, or use Redis or Valkey";
     return new RequestFailure(why, "refused");
   }
+  if (text.includes("Dynamic keys are not allowed")) {
+    return new RequestFailure(
+      "lets a script reach only one queue; turn off Lua Strict Key Locking",
+      "refused",
+    );
+  }
   const format = new RegExp(`${NEWER_FORMAT} (\\d{1,9})?`).exec(text);
   if (format !== null) {
     const why = `has a queue in format ${format[1] ?? "unknown"}, but this Eddy only knows format ${SPREAD_FORMAT}`;

@@ -480,8 +480,12 @@ export class RedisQueue implements BrokerQueue {
     }
     if (claim !== undefined && verify)
       await this.#verify(verb, await orPlainInfo(this.#client, verb, `${stats}\n${memory}`.trim()), claim);
+    const obstacles = replies.flatMap((reply) => (reply[10] ?? []) as [string, string][]);
     return {
       settled,
+      ...(obstacles.length > 0 && {
+        warnings: obstacles.map(([id, why]) => deadWarning(id, JSON.parse(why))),
+      }),
       ...(settle.length > 0 && (letters as string[]).every((one) => one === "K") && { hasKept: true }),
       renewed: renew.map((id, at) => (renewals[at] === "h" ? heldLease(id, cancelled) : "lost")),
       claimed: claim && {
@@ -506,14 +510,26 @@ export class RedisQueue implements BrokerQueue {
       const messages = messagesOfDeleted({ queue: this.name, id: delivery.id }, delivery.headers);
       const keepIdMs = "keepIdMs" in first.verdict ? first.verdict.keepIdMs : undefined;
       const verdict = { kind: "dead", error, messages, keepIdMs } as const;
-      const reply = await this.#exchange(verb, { ...request, settle: [{ delivery, verdict }] });
+      const buried = await this.#exchange(verb, { ...request, settle: [{ delivery, verdict }] });
+      const reply = {
+        ...buried,
+        warnings: buried.settled[0] === "done" ? [deadWarning(delivery.id, error)] : [],
+      };
       // The handler must not go on as if its save had taken effect.
       return first.verdict.kind === "save" ? { ...reply, settled: ["lost"] } : reply;
     }
     const half = settle.length >> 1;
-    const { settled } = await this.#exchange(verb, { settle: settle.slice(0, half), renew: [] });
+    const { settled, warnings = [] } = await this.#exchange(verb, {
+      settle: settle.slice(0, half),
+      renew: [],
+    });
     const rest = await this.#exchange(verb, { ...request, settle: settle.slice(half) });
-    return { ...rest, settled: [...settled, ...rest.settled], hasKept: false };
+    return {
+      ...rest,
+      settled: [...settled, ...rest.settled],
+      warnings: [...warnings, ...(rest.warnings ?? [])],
+      hasKept: false,
+    };
   }
 
   #caller(verb: string): ScriptCaller {
@@ -625,6 +641,10 @@ export class RedisQueue implements BrokerQueue {
       return undefined;
     }
   }
+}
+
+function deadWarning(jobId: string, why: string): { jobId: string; message: string; isDead: true } {
+  return { jobId, message: `${why}. The job is a dead letter`, isDead: true };
 }
 
 /** Returns the size of the largest record that an enqueue can make. Base64 adds a third to a body. */

@@ -32,7 +32,8 @@ import { SIGNAL_NAMES } from "./waits.ts";
  *
  * Reply: `ok`, the results of each settled lease, those of the renewals, the sections `stats` and `memory` of
  * INFO, the milliseconds until more jobs may be ready, the records, the field `cancelled` if leases were
- * renewed, the result of `record_summary` after a claim, and that of `write_history`.
+ * renewed, the result of `record_summary` after a claim, and that of `write_history`. If follow-ups could not
+ * reach their queues, a list follows with the id of each dead letter and the JSON of the reason.
  */
 export const EXCHANGE = script(
   [
@@ -88,7 +89,9 @@ if state.has_messages and not state.refusal or state.walk and next_due then next
 
 conclude(#records, #records < request.max and next_due ~= 0)
 announce_messages()
-return exchange_reply(records, next_due, renewed, stats, memory, write_history())
+local reply = exchange_reply(records, next_due, renewed, stats, memory, write_history())
+reply[#reply + 1] = change.obstacles
+return reply
 `,
   FAST_PATH,
 );

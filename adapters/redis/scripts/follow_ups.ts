@@ -24,7 +24,7 @@ local function why_unreachable(follow_ups)
       return '"The job ran, but Redis refused to add its ' ..
         (follow_up.when == 'message' and 'message' or 'next job') .. ' to the queue ' .. name ..
         ' (' .. string.gsub(refusal, '[%c"\\]', ' ') ..
-        '). That needs a Redis without cluster mode, and a token for both queues"'
+        '). That needs a Redis without cluster mode or Lua Strict Key Locking, and a token for both queues"'
     end
   end
 end

@@ -145,6 +145,10 @@ end
 local function carry_out(record, verdict, finished, follow_ups)
   local obstacle = why_unreachable(verdict.follow_ups)
   local death = verdict.death or {why = obstacle}
+  if obstacle then
+    change.obstacles = change.obstacles or {}
+    table.insert(change.obstacles, {id_of(record) or '', obstacle})
+  end
   if obstacle and not verdict.death then
     tell_family(state, record, 'buried')
   else
