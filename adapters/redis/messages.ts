@@ -4,10 +4,12 @@
  * @module
  */
 import { DELIVER } from "./scripts/mod.ts";
-import type { ScriptCaller } from "./search.ts";
+import type { ScriptCaller } from "./steps.ts";
 
 /** After this many requests, the workers deliver the rest. A Worker on Cloudflare's free plan has 50. */
 const MAX_REQUESTS = 20;
+/** Each request has twice the steps of the last one, up to this many. A needless step costs three commands. */
+const MAX_DELIVERY_STEPS = 32;
 
 /** True if this part of a reply names queues with messages. */
 export function hasMessages(queues: unknown): queues is string[] {
@@ -16,5 +18,11 @@ export function hasMessages(queues: unknown): queues is string[] {
 
 export async function deliverMessages(run: ScriptCaller, queues: unknown): Promise<void> {
   let left = queues;
-  for (let sent = 0; sent < MAX_REQUESTS && hasMessages(left); sent++) [, left] = await run(DELIVER, left);
+  for (let sent = 0; sent < MAX_REQUESTS && hasMessages(left); sent++) {
+    const asked: string[] = left;
+    const replies = await run.all(DELIVER, Array(Math.min(2 ** sent, MAX_DELIVERY_STEPS)).fill(asked));
+    const lists = replies.map(([, names]) => names as string[]);
+    // The last step knows nothing of the other queues that an earlier one has sent to.
+    left = [...new Set(lists.flat())].filter((name) => !asked.includes(name) || lists.at(-1)?.includes(name));
+  }
 }

@@ -28,7 +28,7 @@ import type { UpstashModel } from "./upstash_model.ts";
 
 const MEMBER_ACK = { kind: "ack", member: "done" } as const;
 const HOUR = 3_600_000;
-const SETTINGS = { ...LONG, dedupeWindowMs: 0 };
+export const SETTINGS = { ...LONG, dedupeWindowMs: 0 };
 const RATE = { jobs: 100, perMs: 60_000 };
 
 export interface Features {
@@ -291,14 +291,34 @@ export const SCENARIOS: Record<string, Scenario> = {
   async "enqueue ready jobs with ids"({ queue }) {
     return () => queue.enqueue("request", [job("b0", { dedupe: true }), job("b1", { dedupe: true })]);
   },
-  async "index a long queue"({ queue }) {
+  async "index a long queue"({ broker, queue }) {
     await put(queue, ...idsOf("many", MAX_UNINDEXED + 1));
+    // A limit would make these jobs take many claims.
+    await broker.queue("main", { ...SETTINGS, rules: {} }).open();
     return () => queue.find("none");
   },
   async "claim one job"({ queue }) {
     return () => take(queue, 1, "lease");
   },
 };
+
+/** Runs the jobs of one claim. Returns their bodies, each with its signals. */
+export async function runSome(world: World, queue: BrokerQueue, hasFollowUps: boolean): Promise<string[]> {
+  const deliveries = await take(queue);
+  await queue.settle(
+    deliveries.map((delivery) => ({
+      delivery,
+      verdict: hasFollowUps
+        ? ackOf(world, delivery.id)
+        : MEMBER_HEADER in delivery.headers
+          ? MEMBER_ACK
+          : ACK,
+    })),
+  );
+  return deliveries.map(
+    ({ body, signals = [] }) => `${String(body).trim()}${[...new Set(signals.map(String))]}`,
+  );
+}
 
 /** Runs all jobs, dead letters too. Returns their bodies. */
 export async function runAll(world: World, hasFollowUps: boolean): Promise<string[]> {
@@ -307,25 +327,10 @@ export async function runAll(world: World, hasFollowUps: boolean): Promise<strin
     for (let round = 0; ; round++) {
       const { ready, delayed, held, dead } = await queue.sizes();
       if (ready + delayed + held + dead === 0) break;
-      if (round > 250) throw new Error(`Stuck: ${JSON.stringify({ ready, delayed, held, dead })}`);
+      if (round > 50) throw new Error(`Stuck: ${JSON.stringify({ ready, delayed, held, dead })}`);
       if (dead > 0) await queue.redrive({ limit: 100 });
       await world.passTime();
-      const deliveries = await take(queue);
-      ran.push(
-        ...deliveries.map(
-          ({ body, signals = [] }) => `${String(body).trim()}${[...new Set(signals.map(String))]}`,
-        ),
-      );
-      await queue.settle(
-        deliveries.map((delivery) => ({
-          delivery,
-          verdict: hasFollowUps
-            ? ackOf(world, delivery.id)
-            : MEMBER_HEADER in delivery.headers
-              ? MEMBER_ACK
-              : ACK,
-        })),
-      );
+      ran.push(...(await runSome(world, queue, hasFollowUps)));
     }
     // Nothing may hold the next jobs back.
     await take(queue);

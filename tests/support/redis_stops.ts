@@ -36,13 +36,13 @@ export function stopsAmong(writes: number, most: number): { nth: number; dies: b
   return all.filter((_, at) => at % stride === 0);
 }
 
-/** @param afterStop runs before anything else follows a stop. */
+/** @param afterStop runs some jobs before anything else follows a stop, and returns their bodies. */
 export async function stopAtEachWrite(
   upstash: UpstashModel,
   create: () => Promise<World>,
   name: string,
   tally: StopTally,
-  afterStop?: () => Promise<string[]>,
+  afterStop?: (world: World) => Promise<string[]>,
 ): Promise<void> {
   async function play(nth: number, dies: boolean) {
     const world = await create();
@@ -55,7 +55,7 @@ export async function stopAtEachWrite(
     const { writes } = upstash;
     upstash.refuse(undefined);
     if (error) expect(error.message).toContain("execution timed out");
-    const early = (await afterStop?.()) ?? [];
+    const early = (await afterStop?.(world)) ?? [];
     // A batch on its way waits for the next move.
     if (error && (!dies || name === "move")) await send();
     const ran = [...early, ...(await runAll(world, name.startsWith("follow-ups")))];

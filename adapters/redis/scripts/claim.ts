@@ -1,5 +1,9 @@
 import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
+import { MAX_STEP_JOBS } from "../steps.ts";
 import { lua } from "./lua.ts";
+
+/** A large claim makes up to this many jobs ready, if they have no keys. */
+const MAX_GATHERED = 256;
 
 /** The part of the exchange script that claims jobs. Read it from `claim`, at the end. */
 export const CLAIM = lua`
@@ -47,7 +51,7 @@ end
 -- Updates found, and adds next_time, when there is more to move, and the refusal of a move.
 local function gather(max, found)
   found.next_time = math.huge
-  local limit = math.max(max, 100)
+  local limit = math.max(math.min(max, state.keys and 0 or ${MAX_GATHERED}), ${MAX_STEP_JOBS})
   local function expect(time) found.next_time = math.min(found.next_time, time) end
   -- A move may find its destination full. The claim goes on, because that makes room.
   local function move(work)
@@ -60,7 +64,7 @@ local function gather(max, found)
   if not found.is_plain then
     move(function()
       if move_inbox(limit, MAX_MOVED) then expect(now()) end
-      if move_source(max) then expect(now()) end
+      if move_source(math.min(max, limit)) then expect(now()) end
     end)
   end
   if found.deadline > now() then expect(found.deadline)

@@ -17,6 +17,7 @@ import { HISTORY } from "./history.ts";
 import { ENDING_LEASES } from "./leases.ts";
 import { exposing, lua } from "./lua.ts";
 import { MESSAGES } from "./messages.ts";
+import { NEW_RATES } from "./new_rates.ts";
 import { PICK } from "./pick.ts";
 import { RECORD_WRITES } from "./record_writes.ts";
 import { SAVES } from "./saves.ts";
@@ -52,11 +53,13 @@ export const EXCHANGE = script(
       ["claim"],
       exposing(["pick"], PICK) + exposing(["take_urgent", "next_urgent_at"], URGENT_JOBS) + CLAIM,
     ),
+    exposing(["leave_old_rate"], NEW_RATES),
     INFO,
     HISTORY,
   ],
   lua`
 prepare()
+if state.outdated and (optional(leave_old_rate) or change.blocked) then state.outdated = false end
 for i = #settled + 1, to_settle do settled[i] = settle() end
 deliver_messages()
 
@@ -85,7 +88,7 @@ if request.max > 0 then
 end
 -- The claim may have buried a member.
 update_groups()
-if state.has_messages and not state.refusal or state.walk and next_due then next_due = 0 end
+if state.has_messages and not state.refusal or (state.walk or state.outdated) and next_due then next_due = 0 end
 
 conclude(#records, #records < request.max and next_due ~= 0)
 announce_messages()

@@ -8,6 +8,7 @@
  * @module
  */
 import { GONE, MOST_SIGNALS_LENGTH, TOO_LARGE } from "../../../src/broker.ts";
+import { MAX_STEP_JOBS } from "../steps.ts";
 import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { INDEX_MORE } from "./build_index.ts";
@@ -22,7 +23,7 @@ import { SIGNAL_NAMES } from "./waits.ts";
 
 /** Without an index, a search reads about this many bytes of one key. */
 const MAX_BYTES = 1_500_000;
-/** Each message lets it read this many more jobs. So cancelling 1,000 ready children needs no index. */
+/** Each message lets it read this many more jobs. */
 const JOBS_PER_MESSAGE = 4;
 
 /**
@@ -116,15 +117,13 @@ local function find_receivers(messages, reads_all)
 end
 `;
 
-/** One change delivers this many messages. */
-const BATCH = 250;
-/** A script stops after this many, so that it does not block Redis for long. */
-const MAX_MESSAGES = 2_000;
+/** One change delivers this many messages, and a script stops after as many. */
+const BATCH = MAX_STEP_JOBS;
 /** A smaller batch counts as this many, for the jobs that its search reads. */
 const LEAST_COUNTED = 20;
 
 const DELIVERY = lua`
-local messages_left = ${MAX_MESSAGES}
+local messages_left = ${BATCH}
 
 -- Makes q the queue that state and the names of keys stand for. Code that runs there may not call ready,
 -- lease_key and the like. In gopher-lua they stay with the first queue if the fast path has caught an error.
@@ -138,7 +137,7 @@ local function enter(q)
 end
 
 local function read_messages()
-  local messages = call('LRANGE', MESSAGES, 0, ${BATCH - 1})
+  local messages = call('LRANGE', MESSAGES, 0, messages_left - 1)
   for i, text in ipairs(messages) do
     local kind, id, sender, sender_id, at = string.match(text, '^(%a+)|([^|]+)|([^|]+|([^|]+))|()')
     messages[i] =
@@ -164,10 +163,10 @@ local function receive(message)
   end
 end
 
-local function receive_all(messages)
+local function receive_all(messages, is_full)
   on_commit({'LPOP', MESSAGES, #messages})
   on_undo(forget_events)
-  state.has_messages = #messages == ${BATCH}
+  state.has_messages = is_full
   local jobs, is_known = {}, {}
   for _, message in ipairs(messages) do receive(message) end
   for _, message in ipairs(messages) do
@@ -194,12 +193,13 @@ local function deliver_batch()
   local messages = read_messages()
   state.has_messages = #messages > 0
   if #messages == 0 then return end
+  local is_full = #messages == messages_left
   messages_left = messages_left - math.max(#messages, ${LEAST_COUNTED})
   if not locate(messages) then
     messages_left = 0
     return
   end
-  state.refusal = optional(function() receive_all(messages) end)
+  state.refusal = optional(function() receive_all(messages, is_full) end)
 end
 
 -- Delivers the messages of all queues with the flag has_messages, and those that follow from them.

@@ -20,9 +20,15 @@ local founding, creates, rules, check_name = arg(), arg(), arg(), arg()
 
 local function set_rules()
   local had_limit = rules_of(state).perKey
-  local old = state.key_rate
+  if state.keys and state.key_rate and not state.outdated then
+    set_field(state, 'outdated', cjson.encode(state.key_rate))
+  end
   forget_outlook(DELAYED)
+  -- The new rules may need a counter.
+  local old = state.rules
+  state.rules = rules
   save_notes()
+  state.rules = old
   if rules == '{}' then
     on_commit({'HDEL', QUEUE, 'rules'})
     state.rules = false
@@ -31,7 +37,7 @@ local function set_rules()
   end
   state.decoded_rules = nil
   under_new_rate(rules_of(state).rate)
-  under_new_key_rate(old, state.key_rate)
+  leave_old_rate()
   -- The old limit may have held jobs back. conclude calls those of the touched keys.
   if had_limit and state.keys then
     local most = math.min(${MAX_STEP_JOBS}, math.ceil(${MAX_STEP_BYTES} / state.largest))

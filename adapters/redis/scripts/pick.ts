@@ -1,4 +1,5 @@
 import { MOST_PASSED_OVER } from "../../kit/levels.ts";
+import { MAX_STEP_JOBS } from "../steps.ts";
 import { lua } from "./lua.ts";
 
 /**
@@ -167,8 +168,10 @@ end
 -- Returns the jobs for a claim, and true if one stayed behind for its size.
 -- is_plain says that only the list of normal priority has jobs.
 local function pick(request, is_plain)
+  -- Jobs with keys take more work, here and at their ack.
+  local max = state.keys and math.min(request.max, ${MAX_STEP_JOBS}) or request.max
   local batch = {
-    max = state.rules and math.min(request.max, (room())) or request.max,
+    max = state.rules and math.min(max, (room())) or max,
     bytes_left = request.most_bytes, most_record = request.most_record, is_plain = is_plain,
     records = {}, returned = {}, unstarted = {}, last = {}, taken = {0, 0, 0, 0, 0, 0},
   }

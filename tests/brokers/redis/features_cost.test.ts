@@ -44,7 +44,7 @@ async function cost(rules: QueueRules | undefined, more: (n: number) => Partial<
   return { commandsPerJob: commands / JOBS, usPerJob: scriptUs / JOBS };
 }
 
-test("a job needs less than 1.1 commands, and less than 1.8 with keys", async () => {
+test("a job needs less than 1.1 commands, and less than 1.9 with keys", async () => {
   const plain = await cost(undefined, () => ({}));
   const table = {
     "no keys": plain,
@@ -59,8 +59,9 @@ test("a job needs less than 1.1 commands, and less than 1.8 with keys", async ()
   console.table(table);
   expect(plain.commandsPerJob).toBeLessThan(1.1);
   expect(table["an empty set of rules"].commandsPerJob).toBe(plain.commandsPerJob);
-  expect(table["200 keys"].commandsPerJob).toBeLessThan(1.65);
-  expect(table["a key for each job"].commandsPerJob).toBeLessThan(1.4);
-  expect(table["200 keys in order"].commandsPerJob).toBeLessThan(1.7);
-  expect(table["one key"].commandsPerJob).toBeLessThan(1.8);
+  // The notes of `scripts/notes.ts` take one to three commands for each batch.
+  expect(table["200 keys"].commandsPerJob).toBeLessThan(1.65 + 2 / BATCH);
+  expect(table["a key for each job"].commandsPerJob).toBeLessThan(1.4 + 3 / BATCH);
+  expect(table["200 keys in order"].commandsPerJob).toBeLessThan(1.7 + 2 / BATCH);
+  expect(table["one key"].commandsPerJob).toBeLessThan(1.8 + 1 / BATCH);
 });

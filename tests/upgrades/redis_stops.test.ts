@@ -1,0 +1,142 @@
+// needs: history, redis
+/** Stopped scripts beside the workers of 0.6.0, and the repair of what its own stopped scripts left. */
+import { afterAll, expect, test } from "bun:test";
+import { join } from "node:path";
+import { ACK, drain, ids, job, leaseId, ofKey, put, settle, take } from "../../adapters/conformance/steps.ts";
+import type * as Adapter from "../../adapters/redis/mod.ts";
+import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import type { BrokerQueue, QueueRules } from "../../src/broker.ts";
+import { passRedisTime } from "../support/redis_clock.ts";
+import { redisForFile } from "../support/redis_fixture.ts";
+import { FEATURES, newWorld, runSome, SCENARIOS, SETTINGS } from "../support/redis_scenarios.ts";
+import { StopTally, stopAtEachWrite } from "../support/redis_stops.ts";
+import { sized } from "../support/sized.ts";
+import { upstashForFile } from "../support/upstash_model.ts";
+import { unpack } from "./stored/releases.ts";
+
+const redis = redisForFile();
+const upstash = upstashForFile(redis);
+const release = unpack("23faddf0");
+const { RedisBroker }: typeof Adapter = await import(join(release.root, "adapters/redis/mod.ts"));
+const tally = new StopTally();
+afterAll(() => {
+  release[Symbol.dispose]();
+  console.log(String(tally));
+});
+
+async function openOld(name: string, rules?: QueueRules): Promise<BrokerQueue> {
+  const old = new RedisBroker({ url: upstash.url, token: "old", onWarning() {} }).queue(name, {
+    ...SETTINGS,
+    rules,
+  });
+  await old.open();
+  return old;
+}
+
+const NAMES = sized(
+  ["enqueue ready jobs with ids", "claim due jobs and those of an expired lease", "retry"],
+  Object.keys(SCENARIOS).filter((name) =>
+    /^(enqueue(?! ids| a child)|claim|ack|retry|release|dead|abandon|redrive|complete)/.test(name),
+  ),
+);
+
+for (const title of ["runs in the queue", "runs in the queue, keys and ids"]) {
+  test.each(NAMES)(
+    `with ${title}, a worker of 0.6.0 comes first after a stop: %s`,
+    (name) =>
+      stopAtEachWrite(
+        upstash,
+        () => newWorld(upstash, FEATURES[title]!),
+        name,
+        tally,
+        async (world) => {
+          const old = await openOld("main");
+          await put(old, ...world.jobs("old"));
+          await world.passTime();
+          return await runSome(world, old, false);
+        },
+      ),
+    600_000,
+  );
+}
+
+test("workers of both releases take turns on an ordered key, in a queue with notes", async () => {
+  const old = await openOld("turns", { perKey: { ordered: true } });
+  const current = upstash.connect().queue("turns", SETTINGS);
+  await current.open();
+  await upstash.send("HSET", "eddy:{turns}:queue", "runs", "1");
+  const jobs = ofKey("k", 12);
+  const by = (turn: number) => (turn % 2 ? old : current);
+  for (const [at, one] of jobs.entries()) await put(by(at >> 2), { ...one, dedupe: true });
+  for (const [at, { id }] of jobs.entries()) {
+    const held = await take(by(at));
+    expect(ids(held)).toEqual([id]);
+    await settle(by(at >> 1), held, ACK);
+  }
+  expect(await redis.server.command("KEYS", "eddy:{turns}:[iw]*")).toEqual([]);
+});
+
+/** Calls `check` after each stop of the work of 0.6.0. Returns how often it found damage. */
+async function afterOldStops(
+  prepare: (old: BrokerQueue) => Promise<() => Promise<unknown>>,
+  check: () => Promise<boolean>,
+): Promise<number> {
+  for (let [nth, damaged] = [1, 0]; ; nth++) {
+    await upstash.send("FLUSHALL");
+    const work = await prepare(await openOld("q", { perKey: { ordered: true } }));
+    upstash.refuse({ kind: "stop", nth });
+    const [{ status }] = await Promise.allSettled([work()]);
+    upstash.refuse(undefined);
+    if (status === "fulfilled") return damaged;
+    if (await check()) damaged += 1;
+  }
+}
+
+test.each([{}, { unique: "untilStarted" }] as const)(
+  "cancel frees an id that 0.6.0 left without a job: %j",
+  async (more) => {
+    const q = queue<string>("q");
+    const damaged = await afterOldStops(
+      async (old) => () => old.enqueue(leaseId(), [job("a", { dedupe: true, ...more })]),
+      async () => {
+        const jobs = createJobs({ broker: () => upstash.connect() });
+        const enqueue = () => jobs.enqueue(q, "a", { id: "a", ...more });
+        const isLost = (await enqueue()).duplicate && (await jobs.counts(q)).ready === 0;
+        await jobs.cancel(q, "a");
+        expect((await enqueue()).duplicate).toBe(false);
+        await jobs.close();
+        return isLost;
+      },
+    );
+    expect(damaged).toBeGreaterThan(0);
+  },
+  120_000,
+);
+
+test("deleting the field counted frees a key that 0.6.0 left stuck", async () => {
+  const ran = new Set<string>();
+  const damaged = await afterOldStops(
+    async (old) => {
+      ran.clear();
+      await put(old, ...ofKey("k", 3));
+      return async () => {
+        const held = await take(old);
+        ran.add("k1");
+        await settle(old, held, ACK);
+      };
+    },
+    async () => {
+      const current = upstash.connect().queue("q", SETTINGS);
+      await current.open();
+      await passRedisTime(redis.server, 3_600_000);
+      for (const id of ids(await drain(current))) ran.add(id);
+      const isStuck = !ran.has("k3");
+      await upstash.send("HDEL", "eddy:{q}:queue", "counted");
+      for (const id of ids(await drain(current))) ran.add(id);
+      expect([...ran]).toEqual(["k1", "k2", "k3"]);
+      expect(await current.sizes?.()).toMatchObject({ ready: 0, held: 0 });
+      return isStuck;
+    },
+  );
+  expect(damaged).toBeGreaterThan(0);
+}, 120_000);
