@@ -77,7 +77,7 @@ export async function stopAtEachWrite(
     expect({ nth, dies, lost, stuck }).toEqual({ nth, dies, lost: [], stuck: [] });
     const hasCopy = tally.add(ran, whole.ran, unsent.ran);
     // The bodies of other programs have no place, by which a copy could be told from the next job.
-    if (isNoted && !afterStop && !/^(peek|move|claim from)/.test(name))
+    if (isNoted && !/^(peek|move|claim from)/.test(name))
       expect({ nth, dies, ran, hasCopy }).toEqual({ nth, dies, ran, hasCopy: false });
   }
 }

@@ -46,7 +46,8 @@ for (const title of ["runs in the queue", "runs in the queue, keys and ids"]) {
     (name) =>
       stopAtEachWrite(
         upstash,
-        () => newWorld(upstash, FEATURES[title]!),
+        // That worker voids the note, so copies may stay.
+        async () => ({ ...(await newWorld(upstash, FEATURES[title]!)), hasRuns: false }),
         name,
         tally,
         async (world) => {

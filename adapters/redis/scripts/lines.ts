@@ -17,6 +17,9 @@
 import { KEY_SLACK } from "../../kit/rate.ts";
 import { lua } from "./lua.ts";
 
+/** Each gap that leaves the end of a line costs a command. */
+const MAX_TRIMMED_GAPS = 20;
+
 export const KEY_LINES = lua`
 local function field_of(key, number) return key .. '|' .. whole(number) end
 local function length_of(line) return line.last - line.first - line.gaps end
@@ -159,7 +162,7 @@ local function leave_line(q, field, record)
   else
     line.last = number
     -- Gaps at the end go too. Otherwise each replacement of the last job would leave one.
-    while line.gaps > 0 do
+    for _ = 1, math.min(line.gaps, ${MAX_TRIMMED_GAPS}) do
       local before = field_of(key, line.last - 1)
       if read_fields(q, {before})[before] then break end
       line.last = line.last - 1

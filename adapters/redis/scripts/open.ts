@@ -2,7 +2,7 @@ import { MAX_STEP_BYTES, MAX_STEP_JOBS } from "../steps.ts";
 import { INFO, PERMISSIONS } from "./checks.ts";
 import { lua } from "./lua.ts";
 import { NEW_RATES } from "./new_rates.ts";
-import { CALL_ALL } from "./recount.ts";
+import { LAST_STAGE } from "./recount.ts";
 import { script } from "./script.ts";
 
 /**
@@ -44,7 +44,8 @@ local function set_rules()
     local records = in_line(state, 0, most - 1)
     local keys = keys_of(records)
     -- The next scripts call the others. A walk in an earlier stage gets there by itself.
-    if #records == most and (state.walk or '9') >= '${CALL_ALL}' then set_last(state, 'walk', '${CALL_ALL}') end
+    local purpose, stage = string.match(state.walk or 'call ${LAST_STAGE}', '(%a+ )(%d)')
+    if #records == most and stage == '${LAST_STAGE}' then set_last(state, 'walk', purpose .. stage .. ' 0') end
     load(state, keys)
     for _, key in ipairs(keys) do line_of(state, key) end
   end

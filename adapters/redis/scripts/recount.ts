@@ -3,12 +3,14 @@
  *
  * It runs while the field `counted` is missing: after a stopped script or a refused write (see `writes.ts`),
  * and once for a queue without a format number. A queue with keys needs a walk over all its jobs. Each script
- * takes one step of it before its own work, and the field `walk` has `STAGE CURSOR` for the next one.
+ * takes one step of it before its own work, and the field `walk` has `PURPOSE STAGE CURSOR` for the next one.
  *
  * 1. The first stages list the places of each key's jobs that are up next, in the hash `tally`. No key gets a
  *    new turn meanwhile. Other work goes on, and keeps the tally current.
  * 2. From then on, `load` takes a key's counters from the tally and the leases. The other stages touch every
- *    key, which stores its counters and calls its next job. New rules need only the last stage.
+ *    key, which stores its counters and calls its next job.
+ *
+ * The purpose of that walk is `count`. New rules need only its last stage, with the purpose `call`.
  *
  * @module
  */
@@ -19,8 +21,7 @@ import { lua } from "./lua.ts";
 /** Jobs move from the lists to `returned` unnoticed, so the lists come first. */
 const STAGES = ["ready:0", "ready:1", "ready:2", "returned", "delayed", "tally", "waiting", "lines"];
 const FIRST_TOUCHING = STAGES.indexOf("tally") + 1;
-/** The field `walk` that calls the next job of every key. */
-export const CALL_ALL = `${STAGES.length} 0`;
+export const LAST_STAGE: number = STAGES.length;
 
 /** The work of one step, in items that are only read, and what other things count as. */
 const WORK = { step: 1_500, upNext: 3, touched: 4, called: 15 };
@@ -128,13 +129,14 @@ end
 -- Takes a step. Sets q.walk to nil if it was the last one.
 local function walk(q)
   local stages, work = {'${STAGES.join("', '")}'}, 0
-  local stage, from = string.match(q.walk or '1 0', '(%d) (%S+)')
-  stage = tonumber(stage)
-  -- An earlier release has counted meanwhile.
-  if q.counted and stage < #stages then
-    stage = #stages
-    from = '0'
+  local purpose = q.counted and 'call ' or 'count '
+  -- An earlier release or a person may have changed the field counted.
+  if not contains(q.walk or '', purpose) then
+    must({'UNLINK', q.prefix .. 'tally'})
+    q.walk = q.counted and '${LAST_STAGE} 0' or '1 0'
   end
+  local digit, from = string.match(q.walk, '(%d) (%S+)')
+  local stage = tonumber(digit)
   while stages[stage] and work < ${WORK.step} do
     local next_from, items = read_page(q, stages[stage], from)
     q.is_frozen = stage < ${FIRST_TOUCHING}
@@ -143,7 +145,7 @@ local function walk(q)
     from = next_from
     if from == '0' then stage = stage + 1 end
   end
-  q.walk = stages[stage] and stage .. ' ' .. from
+  q.walk = stages[stage] and purpose .. stage .. ' ' .. from
   set_last(q, 'walk', q.walk or '')
   if q.walk then return end
   local held = {}
@@ -175,7 +177,6 @@ local function recount(q)
   if not q.counted then
     local by_key = recount_leases(q)
     q.held_by_key = q.keys and by_key
-    if q.keys and not q.walk then must({'UNLINK', q.prefix .. 'tally'}) end
   end
   if q.keys then walk(q) end
   if not (q.walk or q.counted) then set_last(q, 'counted', 1) end

@@ -14,7 +14,10 @@ import { lua } from "./lua.ts";
 
 /** The part that notes messages. */
 export const SENDING = lua`
-local function name_of(q) return string.match(q.prefix, '{([^}]+)}:$') end
+local function name_of(q)
+  q.name = q.name or string.match(q.prefix, '{([^}]+)}:$')
+  return q.name
+end
 
 local function mark_related(q)
   if not q.related then set_field(q, 'related', '1') end
@@ -22,8 +25,13 @@ end
 
 -- Notes a message to the job 'QUEUE|ID' from a job of q. A full database may drop an expendable one.
 local function send_message(kind, receiver, q, sender, value, is_expendable)
-  local queue, id = string.match(receiver, '^([%w_.:-]+)|([^|]+)')
-  if not queue then return end
+  local bar = contains(receiver, '|') or 1
+  local queue = string.sub(receiver, 1, bar - 1)
+  -- A parent's many children are usually in one queue.
+  if queue ~= change.last_receiver and not string.find(queue, '^[%w_.:-]+$') then return end
+  change.last_receiver = queue
+  local id = string.sub(receiver, bar + 1, (string.find(receiver, '|', bar + 1, true) or 0) - 1)
+  if id == '' then return end
   local text = kind .. '|' .. id .. '|' .. name_of(q) .. '|' .. sender .. '|' .. value
   table.insert(change.messages, {queue = queue, text = text, is_expendable = is_expendable})
 end

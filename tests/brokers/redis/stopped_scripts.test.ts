@@ -29,6 +29,22 @@ for (const [index, [title, features]] of ALL_FEATURES.entries()) {
   });
 }
 
+test.each(["enqueue", "retry"])(
+  "the clean-up after %s may be stopped too, again and again",
+  (name) => {
+    const create = () => newWorld(upstash, FEATURES["runs in the queue, keys and ids"]!);
+    return stopAtEachWrite(upstash, create, name, tally, async ({ queue }) => {
+      for (let nth = 1; nth === 1 || upstash.writes >= nth - 1; nth++) {
+        upstash.refuse({ kind: "stop", nth });
+        await queue.renew(["unknown"]).catch(() => {});
+      }
+      upstash.refuse(undefined);
+      return [];
+    });
+  },
+  600_000,
+);
+
 test("the scenarios reach every script, except those that change no job", async () => {
   const sent = new Set<string>();
   for (const scenario of Object.values(SCENARIOS)) {
