@@ -118,7 +118,8 @@ local function claim(request)
   end
   local repeated = not found.is_plain and claimed_before(request)
   if repeated then return repeated, in_sight() end
-  if state.paused then
+  -- A message that is left may cancel the next job.
+  if state.paused or state.has_messages and not state.refusal then
     store_lease(request, {})
     return {}, in_sight()
   end

@@ -3,7 +3,7 @@
  *
  * An exchange delivers those of its verdicts at once. Other scripts name the queues with messages, and their
  * caller runs {@linkcode DELIVER}. Messages that stay behind, after a crash, a refused write or in a very
- * large family, are delivered by the next claim in their queue.
+ * large family, are delivered by the next claims in their queue, which take no job until then.
  *
  * @module
  */

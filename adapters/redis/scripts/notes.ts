@@ -198,6 +198,8 @@ end
 local function void_notes()
   reset_notes()
   for q, note in pairs(by_queue) do
+    note.place = math.min(note.place, note.reserved)
+    note.last.place = note.text and whole(note.place)
     if note.text and note.text ~= '0||' then
       note.text = '0||'
       if insist({'HSET', q.prefix .. 'queue', 'note', note.text}) then drop_note(q) end
@@ -211,7 +213,6 @@ local function close_notes()
   for _, q in ipairs(queues) do
     local note, command = note_of(q), {'HSET', q.prefix .. 'queue'}
     if note.last.format then note.last.format = q.format end
-    if not note.text and change.refusal then note.last.place = nil end
     for name, value in pairs(note.last) do
       if not (note.is_distrusted and (name == 'counted' or name == 'walk')) then add_pair(command, name, value) end
     end
