@@ -111,3 +111,17 @@ test("no refused write of the first lookup loses, repeats or hides a job", async
     }
   }
 });
+
+test("a stop at any write of the first lookup leaves no copy, and hides no job", async () => {
+  for (let nth = 1, writes = 1; nth <= writes; nth++) {
+    const queue = upstash.connect().queue(redis.name(), LONG) as Required<BrokerQueue>;
+    await queue.open();
+    await put(queue, ...idsOf("r", 1000));
+    upstash.refuse({ kind: "stop", nth });
+    expect(await queue.find("r1")).toMatchObject({ state: "ready" });
+    writes = upstash.writes + Number(upstash.writes >= nth);
+    upstash.refuse(undefined);
+    expect(await queue.cancel("r1")).toBe("ready");
+    expect(ids(await take(queue, 1000))).toEqual(idsOf("r", 1000).slice(1));
+  }
+});

@@ -135,3 +135,12 @@ test("records of 12 MB come in replies that Upstash allows", async () => {
   const { records } = await stored.readRecords({ kind: "named", names });
   expect([records.map(({ name }) => name), broker.requests - before]).toEqual([names, 3]);
 });
+
+test("verdicts whose second step fails count once when they are sent again", async () => {
+  const { stored } = await appOn(failingAt(3, "to_settle"));
+  await put(stored, ...idsOf("j", 300));
+  const held = await take(stored, 300);
+  await expect(settle(stored, held, DEAD)).rejects.toMatchObject({ unchanged: false });
+  expect(await settle(stored, held, DEAD)).toEqual(held.map(() => "done"));
+  expect(await stored.sizes()).toMatchObject({ held: 0, dead: 300 });
+});
