@@ -102,11 +102,17 @@ do
 local escapes
 function escape(bytes)
   if not escapes then
-    escapes = {['%'] = '%25'}
-    for byte = 128, 255 do escapes[string.char(byte)] = string.format('%%%02x', byte) end
+    escapes = {}
+    for byte = 0, 255 do
+      escapes[byte + 1] = (byte > 127 or byte == 37) and string.format('%%%02x', byte) or string.char(byte)
+    end
   end
-  -- In pieces, because gopher-lua copies the whole text for each replacement.
-  if #bytes <= 128 then return (string.gsub(bytes, '[%%\128-\255]', escapes)) end
+  -- In pieces that fit on the stack of gopher-lua, whose string.gsub is several times slower.
+  if #bytes <= 1024 then
+    local items = {string.byte(bytes, 1, 1024)}
+    for i = 1, #items do items[i] = escapes[items[i] + 1] end
+    return table.concat(items, '', 1, #items)
+  end
   local half = math.floor(#bytes / 2)
   return escape(string.sub(bytes, 1, half)) .. escape(string.sub(bytes, half + 1))
 end

@@ -29,7 +29,7 @@ const FUNCTIONS: Readonly<Record<string, readonly string[]>> = {
   "redis.pcall": ["any ..."],
   select: ["number any"],
   // Without a position, gopher-lua returns every byte, and a long text overflows its stack.
-  "string.byte": ["any number"],
+  "string.byte": ["any number", "any 1 1024"],
   "string.char": ["number"],
   "string.find": ["any pattern", "any pattern number", "any any number true"],
   "string.format": ["any ..."],
