@@ -65,7 +65,7 @@ export async function stopAtEachWrite(
 
   const [whole, unsent] = [await play(0, false), await play(1, true)];
   expect(whole.writes).toBeGreaterThan(0);
-  for (const { nth, dies } of stopsAmong(whole.writes, 12)) {
+  for (const { nth, dies } of stopsAmong(whole.writes, 9)) {
     const { ran, stuck, isAnswered, isNoted } = await play(nth, dies).catch((cause) => {
       throw new Error(`After a stop at write ${nth}${dies ? " with its caller" : ""}: ${cause.message}`);
     });

@@ -139,6 +139,8 @@ end
 
 -- Returns a digit for each job, 1 for a duplicate. For may_jump see to_ready.
 local function add(q, jobs, window, may_jump)
+  local brought, texts = cut_texts(jobs), {}
+  if next(brought) then mark_runs(q) end
   local number, at = places(q, #jobs / 2), whole(now())
   local lists, later, digits, chosen, largest = {{}, {}, {}}, {}, {}, {}, 0
   local function flush()
@@ -155,8 +157,6 @@ local function add(q, jobs, window, may_jump)
     return is_unheld(q, id)
   end
 
-  local brought, texts = cut_texts(jobs), {}
-  if next(brought) then mark_runs(q) end
   local parsed = expect_jobs(q, jobs, place(0) .. '|' .. at .. '|')
   for i = 1, #jobs, 2 do
     local delay, unique, keyed = unpack(parsed[jobs[i]])

@@ -135,7 +135,7 @@ test("a wait forgets every other one of thousands of signals", async () => {
   expect((await signalsOf(queue, "a")).map(([name]) => name)).toEqual(names.filter((_, n) => n % 2 === 1));
 });
 
-test("keeping an id and forgetting signals cost no command, and records cost three", async () => {
+test("keeping an id and forgetting signals cost no command, and records cost three beside their notes", async () => {
   async function cost(verdict: Verdict): Promise<number> {
     const { queue, send } = await open();
     await queue.signal("a", "x", "1");
@@ -145,13 +145,15 @@ test("keeping an id and forgetting signals cost no command, and records cost thr
   const forgetting = waitFor([ANY_SIGNAL], { seen: 1, forgets: ["x"], keepsChildren: true });
   expect(await cost(forgetting)).toBe(await cost(waitFor(["y"], { seen: 1 })));
   for (const end of [KEEP, DEAD]) expect(await cost({ ...end, keepIdMs: WEEK })).toBe(await cost(end));
-  expect(await cost({ ...SAVE, writes: [write("x", "1"), write("y", "1")] })).toBe((await cost(SAVE)) + 3);
-  expect(await cost({ ...SAVE, writes: [write("x", "1"), write("y")] })).toBe((await cost(SAVE)) + 5);
+  // Three for the notes, and one to check the text's list before the records are written.
+  const noted = (await cost(SAVE)) + 4;
+  expect(await cost({ ...SAVE, writes: [write("x", "1"), write("y", "1")] })).toBe(noted + 3);
+  expect(await cost({ ...SAVE, writes: [write("x", "1"), write("y")] })).toBe(noted + 5);
 });
 
 test.each([
-  [0, 6, 9],
-  [WEEK, 7, 9],
+  [0, 6, 10],
+  [WEEK, 7, 13],
 ])("jobs with a delay of %d cost %d commands, and %d with records", async (delayMs, plain, withRecords) => {
   async function cost(hasRecords: boolean): Promise<number> {
     const { queue } = await open();

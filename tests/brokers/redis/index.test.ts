@@ -65,9 +65,15 @@ test("jobs keep their order, and their entries go with them", async () => {
   const { queue, states, key } = await filled(600);
   await states("nobody");
   await put(queue, "new");
-  const held = await take(queue, 602);
+  // A claim in a queue with keys takes at most 100 jobs.
+  const claims = async (...sizes: number[]) => {
+    const taken = [];
+    for (const size of sizes) taken.push(...(await take(queue, size)));
+    return taken;
+  };
+  const held = await claims(...Array(6).fill(100), 2);
   expect(ids(held)).toEqual([...idsOf("r", 600), "k1", "new"]);
-  await settle(queue, [...held, ...(await take(queue, 1000))], ACK);
+  await settle(queue, [...held, ...(await claims(...Array(10).fill(100)))], ACK);
   expect(await redis.server.command("KEYS", key("*:ids"))).toEqual([key("delayed:ids")]);
   await queue.clear(["delayed"]);
   expect(await redis.server.command("KEYS", key("*:ids"))).toEqual([]);

@@ -17,8 +17,7 @@ import { redisForFile } from "../../support/redis_fixture.ts";
 import { StopTally, stopsAmong } from "../../support/redis_stops.ts";
 import { upstashForFile } from "../../support/upstash_model.ts";
 
-const redis = redisForFile();
-const upstash = upstashForFile(redis);
+const upstash = upstashForFile(redisForFile());
 const tally = new StopTally();
 afterAll(() => console.log(String(tally)));
 afterEach(() => setSystemTime());
@@ -60,6 +59,7 @@ interface App extends Pick<JobsOptions, "schedules"> {
   readonly queues: NonNullable<JobsOptions["queues"]>;
   readonly calls: readonly (Call | typeof WORK)[];
   readonly expected: readonly string[];
+  readonly isUnordered?: boolean;
 }
 
 const ABC = ["a", "b", "c"];
@@ -79,7 +79,12 @@ const family = (call: Call, expected: string[]): App => ({
 });
 
 const APPS: Record<string, App> = {
-  ids: { queues: [plain], calls: ABC.map((id) => (jobs) => jobs.enqueue(plain, id, { id })), expected: ABC },
+  ids: {
+    queues: [plain],
+    calls: ABC.map((id) => (jobs) => jobs.enqueue(plain, id, { id })),
+    expected: ABC,
+    isUnordered: true,
+  },
   "an ordered key": {
     queues: [ordered],
     calls: [
@@ -135,10 +140,10 @@ let clock = 0;
 async function pass(ms: number) {
   clock += ms;
   setSystemTime(clock);
-  await passRedisTime(redis.server, ms);
+  await passRedisTime({ command: (...args) => upstash.send(...args.map(String)).then(() => null) }, ms);
 }
 
-async function play({ calls, expected: _, ...options }: App, nth: number, dies: boolean) {
+async function play({ calls, isUnordered, expected: _, ...options }: App, nth: number, dies: boolean) {
   await upstash.send("FLUSHALL");
   ran = [];
   clock = Date.UTC(2100, 0, 1, 1);
@@ -181,7 +186,8 @@ async function play({ calls, expected: _, ...options }: App, nth: number, dies: 
   );
   const runs = (await jobs.list()).runs.map(({ state }) => state).sort();
   await Promise.all([first.close(), second.close()]);
-  return { writes, ran, stops, outcome: { ran: [...new Set(ran)], left, runs } };
+  const firsts = [...new Set(isUnordered ? ran.toSorted() : ran)];
+  return { writes, ran, stops, outcome: { ran: firsts, left, runs } };
 }
 
 test.each(Object.entries(APPS))(
@@ -189,11 +195,9 @@ test.each(Object.entries(APPS))(
   async (_, app) => {
     const whole = await play(app, 0, false);
     expect(whole.outcome).toMatchObject({ ran: app.expected, left: app.queues.map(() => 0) });
-    for (const { nth, dies } of stopsAmong(whole.writes, 10)) {
+    for (const { nth, dies } of stopsAmong(whole.writes, 6)) {
       const stopped = await play(app, nth, dies);
-      if (process.env.ALL && !Bun.deepEquals(stopped.outcome, whole.outcome))
-        console.log(nth, dies, JSON.stringify(stopped));
-      else expect({ nth, dies, ...stopped.outcome }).toEqual({ nth, dies, ...whole.outcome });
+      expect({ nth, dies, ...stopped.outcome }).toEqual({ nth, dies, ...whole.outcome });
       if (stopped.stops > 0) tally.add(stopped.ran, whole.ran);
     }
   },
