@@ -152,8 +152,8 @@ function cutGroup(
 /** Returns the work of a verdict, in moved jobs. */
 function workOf({ delivery, verdict }: Settlement): number {
   const { kind, enqueue = [], messages = [], writes = [] } = verdict;
-  const extras = enqueue.length + messages.length + writes.length + (delivery.key === undefined ? 0 : 2);
-  return (kind === "ack" ? 1 / 3 : kind === "dead" ? 2 : 1.5) + extras / 3;
+  const extras = enqueue.length + writes.length + (delivery.key === undefined ? 0 : 2);
+  return (kind === "ack" ? 1 / 3 : kind === "dead" ? 2 : 1.5) + messages.length + extras / 3;
 }
 
 /** Returns the number of a delivery within its lease, from 1. */
