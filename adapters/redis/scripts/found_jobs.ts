@@ -61,12 +61,13 @@ end
 local function add_signal(job, name, value, most)
   local waits = waits_of(job)
   waits.length = waits.length or #waits.signals - 2 * #signal_names(waits.signals)
-  local added = #name + characters_in(value)
-  -- The stored signals count as bytes for as long as those fit.
-  if waits.length + added > most and not waits.is_exact then
-    waits.length = waits.length - #waits.signals + characters_in(waits.signals)
+  -- Signals count as bytes for as long as those fit.
+  if waits.length + #name + #value > most and not waits.is_exact then
+    local signals = waits.signals .. (job.added or '')
+    waits.length = waits.length - #signals + characters_in(signals)
     waits.is_exact = true
   end
+  local added = #name + (waits.is_exact and characters_in(value) or #value)
   if waits.length + added > most then return false end
   waits.length = waits.length + added
   job.added = (job.added or '') .. '\r' .. name .. ' ' .. value

@@ -19,7 +19,7 @@ export const APPENDED = lua`
 local function split_saved(record)
   local body = level_of(record) and contains(record, '\n')
   if not body then return end
-  local tab = string.find(record, '[\t\n]')
+  local tab = math.min(body, contains(record, '\t') or body)
   return string.sub(record, 1, tab - 1), string.sub(record, tab + 2, body - 2), string.sub(record, body)
 end
 

@@ -21,6 +21,7 @@ end
 -- Returns the key of a detached tail, its size, and its position. The record begins at start in the text.
 local function tail_of(q, text, start)
   if q.format ~= '${SPREAD_FORMAT}' or string.find(text, '\n', start or 1, true) ~= #text then return end
+  if not contains(text, '\t@') then return end
   local at, name, size = string.match(text, '()\t@(%d+):(%d+)\n$', math.max(1, #text - 40))
   return at and q.prefix .. 'tail:' .. name, size, at
 end
