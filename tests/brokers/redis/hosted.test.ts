@@ -67,6 +67,7 @@ test("without INFO in scripts, the doctor still reads the settings", async () =>
     { check: "eviction", status: "failed" },
     { check: "durability", status: "warning" },
     { check: "capacity", status: "ok" },
+    { check: "other-queues", status: "ok" },
   ]);
 });
 
