@@ -26,7 +26,7 @@ export interface RedisClient {
   primary?(): string | undefined;
   /** Runs a Lua script. */
   run(verb: string, text: string, keys: string[], args: string[]): Promise<unknown>;
-  /** Runs it once for each list of arguments, in one request. Left out if calls of `run` share a round trip. */
+  /** Runs it once for each list of arguments, in one request. Left out where no host limits requests. */
   runAll?(verb: string, text: string, keys: string[], steps: readonly string[][]): Promise<unknown[]>;
   /** Sends one command. */
   command(verb: string, ...command: [string, ...string[]]): Promise<unknown>;

@@ -39,6 +39,9 @@ interface Post {
  */
 const STALLED_SHARE = 0.8;
 
+/** Upstash lets a script take this long, so each step of a pipeline adds as much to its timeout. */
+const MAX_SCRIPT_MS = 250;
+
 /** Holds texts and no promises, because the invocations of a Worker must not wait for each other. */
 const digests = new Map<string, string>();
 
@@ -101,7 +104,10 @@ export class HttpClient implements RedisClient {
     const send = async (some: readonly string[][], isKnown: boolean): Promise<UpstashResponse<unknown>[]> => {
       const scriptOf = (at: number): string[] => (isKnown || at > 0 ? ["evalsha", digest] : ["eval", text]);
       const body = some.map((args, at) => [...scriptOf(at), keys.length, ...keys, ...args]);
-      const { result, error } = await this.#request({ path: ["pipeline"], body });
+      const { result, error } = await this.#request(
+        { path: ["pipeline"], body },
+        some.length * MAX_SCRIPT_MS,
+      );
       if (Array.isArray(result) && result.length === some.length) return result;
       throw new Error(error);
     };
@@ -170,7 +176,7 @@ export class HttpClient implements RedisClient {
   }
 
   /** Sends a command of the library's. */
-  async #request<T>(request: UpstashRequest): Promise<UpstashResponse<T>> {
+  async #request<T>(request: UpstashRequest, extraMs = 0): Promise<UpstashResponse<T>> {
     const { request: standIn, onRequest } = this.#options;
     if (standIn !== undefined) {
       onRequest();
@@ -179,7 +185,7 @@ export class HttpClient implements RedisClient {
     const deadline = new AbortController();
     const stalledMs = Math.floor(this.timeoutMs * STALLED_SHARE);
     let timer = setTimeout(() => {
-      timer = setTimeout(() => deadline.abort(), this.timeoutMs - stalledMs);
+      timer = setTimeout(() => deadline.abort(), this.timeoutMs + extraMs - stalledMs);
       this.#pool.refresh();
     }, stalledMs);
     try {
@@ -187,7 +193,7 @@ export class HttpClient implements RedisClient {
       const response = await this.post(path, { body: JSON.stringify(request.body), signal: deadline.signal });
       return readReply(await response.text(), response);
     } catch (error) {
-      throw connectionFailure(error, deadline.signal.aborted ? this.timeoutMs : undefined);
+      throw connectionFailure(error, deadline.signal.aborted ? this.timeoutMs + extraMs : undefined);
     } finally {
       clearTimeout(timer);
     }

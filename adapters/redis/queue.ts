@@ -89,6 +89,9 @@ const MAX_DELETED_AT_ONCE = 20;
 const KEEP_PART_MS = 600_000;
 /** The last arguments of an exchange without renewals, a claim and a history. */
 const ONLY_SETTLES = ["0", "0", "0", "", "0", "0", ""];
+/** An exchange that only goes on with the queue's upkeep: its messages, their index, or a recount. */
+const CATCH_UP = ["0", "", "0", ...ONLY_SETTLES];
+const MAX_CATCH_UP_STEPS = 20;
 const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
 export class RedisQueue implements BrokerQueue {
@@ -113,6 +116,8 @@ export class RedisQueue implements BrokerQueue {
   /** The primary that has counted those evictions. */
   #countedBy: string | undefined;
   #verifiedAt = 0;
+  /** How many claims in a row brought no job, because the queue's upkeep came first. */
+  #heldUpClaims = 0;
   readonly #listLengths: ListLengths = new Map();
   /** The calls of `deleteDead` that wait for their request. */
   #deleting: { readonly ids: string[]; readonly existed: Promise<readonly unknown[]> } | undefined;
@@ -453,6 +458,8 @@ export class RedisQueue implements BrokerQueue {
     const verify = performance.now() - this.#verifiedAt >= verifyEveryMs;
     const leaseMs = String(this.limits.leaseMs);
     const steps = plan.steps.slice(0, -1).map((args) => [leaseMs, "", ...args, ...ONLY_SETTLES]);
+    if (claim && this.#client.runAll && this.#heldUpClaims > 1)
+      steps.push(...Array(Math.min(this.#heldUpClaims ** 2, MAX_CATCH_UP_STEPS)).fill(CATCH_UP));
     steps.push([
       leaseMs,
       remember === undefined ? "" : `=${remember}`,
@@ -480,6 +487,7 @@ export class RedisQueue implements BrokerQueue {
     }
     if (claim !== undefined && verify)
       await this.#verify(verb, await orPlainInfo(this.#client, verb, `${stats}\n${memory}`.trim()), claim);
+    if (claim) this.#heldUpClaims = records.length === 0 && nextDue === 0 ? this.#heldUpClaims + 1 : 0;
     const obstacles = replies.flatMap((reply) => (reply[10] ?? []) as [string, string][]);
     return {
       settled,
@@ -542,8 +550,11 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async #runAll(verb: string, script: string, steps: readonly string[][]): Promise<unknown[][]> {
-    if (steps.length === 1 || this.#client.runAll === undefined)
-      return await Promise.all(steps.map((args) => this.#run(verb, script, args)));
+    if (steps.length === 1 || this.#client.runAll === undefined) {
+      const replies: unknown[][] = [];
+      for (const args of steps) replies.push(await this.#run(verb, script, args));
+      return replies;
+    }
     const lists = steps.map((args) => this.#argsOf(args));
     const sent = this.#client.runAll(verb, script, this.#keys, lists);
     const replies = await sent.catch((error: unknown) => this.#rethrow(error));

@@ -12,13 +12,13 @@
 export const MAX_STEP_JOBS = 100;
 /** One command of a step reads about this many bytes at most. Upstash refuses replies of over 10 MB. */
 export const MAX_STEP_BYTES = 4_000_000;
-/** The most steps in one request. */
-export const MAX_STEPS = 100;
+/** The most steps in one request, which has to end within its timeout. */
+export const MAX_STEPS = 50;
 
 /** Runs a script on a queue. */
 export interface ScriptCaller {
   (script: string, args: string[]): Promise<unknown[]>;
-  /** Runs it once for each list of arguments, in one round trip. A failed step does not stop later ones. */
+  /** Runs it once for each list of arguments, over HTTP in one request. Later steps may run after a failed one. */
   all(script: string, steps: readonly string[][]): Promise<unknown[][]>;
 }
 

@@ -61,6 +61,8 @@ export const EXCHANGE = script(
 prepare()
 if state.outdated and (optional(leave_old_rate) or change.blocked) then state.outdated = false end
 for i = #settled + 1, to_settle do settled[i] = settle() end
+-- A step without a lease only catches up.
+if lease_ms == '0' and state.related then state.has_messages = true end
 deliver_messages()
 
 -- A letter for each lease: h if it is held, l if it is lost.

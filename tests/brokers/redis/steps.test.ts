@@ -1,5 +1,6 @@
 /** Calls that take several scripts have the results of one, and fit into a free Worker's 50 requests. */
 import { afterEach, expect, test } from "bun:test";
+import { once } from "node:events";
 import { DEAD, ids, idsOf, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { createJobs, jobFor, queue } from "../../../runtimes/app/mod.ts";
 import type { Broker } from "../../../src/broker.ts";
@@ -51,7 +52,7 @@ test("a large backlog takes few requests", async () => {
   expect(await within(Infinity, () => jobs.cancel(work, "j1"))).toBe("ready");
   const page = await within(50_000, () => jobs.peek(work, { state: "ready", key: "k9999" }));
   expect(ids(page.jobs)).toEqual(["j19998", "j19999"]);
-  expect(await within(10_000, () => stored.clear(["ready"]))).toBe(count - 1);
+  expect(await within(5_000, () => stored.clear(["ready"]))).toBe(count - 1);
 });
 
 test("an enqueue whose second step fails keeps its order, and names its duplicates", async () => {
@@ -143,4 +144,25 @@ test("verdicts whose second step fails count once when they are sent again", asy
   await expect(settle(stored, held, DEAD)).rejects.toMatchObject({ unchanged: false });
   expect(await settle(stored, held, DEAD)).toEqual(held.map(() => "done"));
   expect(await stored.sizes()).toMatchObject({ held: 0, dead: 300 });
+});
+
+test("claims build the index for a message within the requests of one cron", async () => {
+  const { jobs, broker, stored } = await appOn();
+  await jobs.enqueueMany(work, numbered(20_000));
+  const messages = [{ kind: "cancel", queue: "work", id: "nobody" }];
+  await settle(stored, await take(stored, 1), { kind: "ack", messages });
+  const before = broker.requests;
+  expect(await take(stored, 1)).toHaveLength(1);
+  expect(broker.requests - before).toBeLessThan(10);
+});
+
+test("each step adds to the timeout of its request", async () => {
+  await using silent = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: ({ signal }) => once(signal, "abort").then(() => new Response()),
+  });
+  const stored = redis.connect({ url: silent.url.origin }).queue("work", { ...LONG, requestTimeoutMs: 10 });
+  const keyed = idsOf("j", 200).map((id) => job(id, { key: "k" }));
+  await expect(stored.enqueue("r", keyed, { mayBePartial: true })).rejects.toThrow("within 510 ms");
 });

@@ -395,7 +395,7 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "redis-request-deadline",
     loses: "every request ends",
     file: "adapters/redis/http_client.ts",
-    search: "timer = setTimeout(() => deadline.abort(), this.timeoutMs - stalledMs);",
+    search: "timer = setTimeout(() => deadline.abort(), this.timeoutMs + extraMs - stalledMs);",
     replace: "",
     tests: ["tests/brokers/redis/requests.test.ts"],
   },
