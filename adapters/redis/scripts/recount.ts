@@ -24,7 +24,7 @@ const FIRST_TOUCHING = STAGES.indexOf("tally") + 1;
 export const LAST_STAGE: number = STAGES.length;
 
 /** The work of one step, in items that are only read, and what other things count as. */
-const WORK = { step: 1_500, upNext: 3, touched: 4, called: 15 };
+const WORK = { step: 1_400, upNext: 3, touched: 6, called: 15 };
 
 export const RECOUNT = lua`
 -- Creates a queue, unless it exists.
