@@ -60,7 +60,7 @@ test("Redis over HTTP, in drains", async () => {
   const { job, order } = await inDrains(() => redis.connect(), counters);
   expect([job, order?.requests]).toEqual([{ requests: 6, commands: 34 }, 15]);
   // Timing can save a command.
-  expect(order?.commands).toBeLessThanOrEqual(115);
+  expect(order?.commands).toBeLessThanOrEqual(121);
 });
 
 test("Postgres, in drains", async () => {

@@ -83,6 +83,9 @@ end
 -- Sets a field of the queue's hash with the script's last command.
 local function set_last(q, name, value) note_of(q).last[name] = value end
 
+-- Sets one field of the queue's hash with the note that lists the change's removals.
+local function set_with_note(q, name, value) note_of(q).field = {name, value} end
+
 -- Reserves places in a queue, and returns the first. Where a note follows, that one stores the counter.
 local function places(q, count)
   if change.blocked then fail(change.blocked) end
@@ -122,14 +125,19 @@ end
 
 local function save_note(q)
   local note = note_of(q)
-  local needs_places = note.place > note.reserved
-  if not (note.entries[1] or note.text or needs_places or has_counters(q)) then return end
+  local field = current.is_committed and note.field
+  local is_needed = field or note.place > note.reserved
+  if not (note.entries[1] or note.text or is_needed or has_counters(q)) then return end
   local command, parts = {'HSET', q.prefix .. 'queue'}, note.parts + (note.entries[1] and 1 or 0)
   local text = parts .. '|' .. (parts > 0 and current.name or '') .. '|' .. (note.owner or '')
-  if text == note.text and not (note.entries[1] or needs_places) then return end
+  if text == note.text and not (note.entries[1] or is_needed) then return end
   add_pair(command, 'note', text)
   add_pair(command, 'place', whole(note.place + ${SPARE_PLACES}))
   if note.entries[1] then add_pair(command, 'note:' .. parts, cjson.encode(note.entries)) end
+  if field then
+    add_pair(command, unpack(field))
+    note.field = nil
+  end
   local lowers_format = parts > 0 and q.format == '${FORMAT}'
   if lowers_format then add_pair(command, 'format', ${NOTED_FORMAT}) end
   note.entries = {}
@@ -137,7 +145,7 @@ local function save_note(q)
   if refusal then
     -- Jobs can be acked and deleted in a full database, without a note.
     note.parts = 0
-    if needs_places or change.brings_jobs or drop_note(q) then fail(refusal) end
+    if is_needed or change.brings_jobs or drop_note(q) then fail(refusal) end
     return
   end
   note.text = text
@@ -198,6 +206,7 @@ end
 local function void_notes()
   reset_notes()
   for q, note in pairs(by_queue) do
+    note.field = nil
     note.place = math.min(note.place, note.reserved)
     note.last.place = note.text and whole(note.place)
     if note.text and note.text ~= '0||' then
@@ -226,6 +235,7 @@ export const NOTES = exposing(
   [
     "distrust",
     "set_last",
+    "set_with_note",
     "places",
     "if_stopped",
     "save_notes",

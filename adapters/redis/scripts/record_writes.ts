@@ -104,20 +104,6 @@ local function change_records(send, remove, from, to)
   return #due / 2, #undue
 end
 
--- Returns the first due time after a write, or ''. Redis may still have the times that the write removes.
-local function first_due(old, new, untimed)
-  local due = string.match(state.records or '', '^%d*')
-  for _, name in ipairs(new.names) do
-    if old.times[name] or due == '' then
-      local first, at = call('ZRANGE', PREFIX .. 'records:due', 0, untimed, 'WITHSCORES'), 1
-      while first[at] and new.times[first[at]] == false do at = at + 2 end
-      return first[at + 1] or ''
-    end
-    if new.times[name] and tonumber(new.times[name]) < tonumber(due) then due = new.times[name] end
-  end
-  return due
-end
-
 -- Notes how to restore the records, because a text and its due time belong together. A page stands alone.
 local function note_restoring(old, new)
   local names = {}
@@ -143,10 +129,13 @@ local function write_batch(old, new, remove)
   local timed, untimed = change_records(must, remove, old, new)
   local main = new.texts['${MAIN_RECORD}']
   if timed + untimed == 0 and main == nil then return end
+  local first, at = call('ZRANGE', PREFIX .. 'records:due', 0, untimed, 'WITHSCORES'), 1
+  while first[at] and new.times[first[at]] == false do at = at + 2 end
   local version = main == nil and string.match(state.records or '|', '|([^|]*)') or version_in(main)
-  local summary = first_due(old, new, untimed) .. '|' .. version
+  local summary = (first[at + 1] or '') .. '|' .. version
   if summary == state.records then return end
   forget_outlook(DELAYED)
-  set_field(state, 'records', summary)
+  -- The note that lists the change's removals stores it, which saves a command.
+  set_field(state, 'records', summary, change.removals[1] and set_with_note)
 end
 `;

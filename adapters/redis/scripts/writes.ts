@@ -174,10 +174,10 @@ end
 
 local function set_for(ms, key, value) set_receipt(key, value, 'PX', ms) end
 
--- Sets a field of a queue's hash that has the same name in its state.
-local function set_field(q, name, value)
+-- Sets a field of a queue's hash that has the same name in its state. The function set may do the writing.
+local function set_field(q, name, value, set)
   local hash = q.prefix .. 'queue'
-  must({'HSET', hash, name, value})
+  if set then set(q, name, value) else must({'HSET', hash, name, value}) end
   on_undo(q[name] and {'HSET', hash, name, q[name]} or {'HDEL', hash, name})
   q[name] = value
 end

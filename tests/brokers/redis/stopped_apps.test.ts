@@ -24,6 +24,7 @@ afterEach(() => setSystemTime());
 
 /** Longer than a lease. */
 const ROUND_MS = 10 * 60_000;
+const ABC = ["a", "b", "c"];
 let ran: string[] = [];
 const log = (text: string) => void ran.push(text);
 
@@ -31,8 +32,10 @@ const plain = queue<string>("plain").handle(({ body }) => log(body));
 const ordered = queue<string>("ordered").handle(({ body }) => log(body), {
   limits: { perKey: { ordered: true } },
 });
-const members = queue<string>("members").handle((job) => job.enqueue(plain, job.body));
-const totals = queue<null>("totals").handle(({ group }) => log(`${group?.done} done`));
+const members = queue<string>("members").handle((job) => log(job.body) ?? job.enqueue(plain, "next"));
+const totals = queue<null>("totals").handle(({ group }) =>
+  log(`${group?.done} done: ${ABC.filter((one) => ran.includes(one))}`),
+);
 const orders = queue<number>("orders").workflow(async (run) => {
   await run.step("charge", () => log("charge") ?? "x".repeat(run.body), { undo: () => log("refund") });
   const review = await run.waitFor("review", { timeout: "30 days" });
@@ -62,7 +65,6 @@ interface App extends Pick<JobsOptions, "schedules"> {
   readonly isUnordered?: boolean;
 }
 
-const ABC = ["a", "b", "c"];
 const order = (bytes: number): App => ({
   queues: [orders],
   calls: [
@@ -99,9 +101,10 @@ const APPS: Record<string, App> = {
   "a group over three queues": {
     queues: [members, plain, totals],
     calls: [
-      (jobs) => jobs.enqueueMany(members, [{ body: "a" }, { body: "a" }], { whenDone: jobFor(totals, null) }),
+      (jobs) => jobs.enqueueMany(members, [{ body: "a" }, { body: "b" }], { whenDone: jobFor(totals, null) }),
     ],
-    expected: ["a", "2 done"],
+    expected: ["2 done: a,b", "a", "b", "next"],
+    isUnordered: true,
   },
   "a run with a signal": order(1),
   "a run with a long journal": order(3_000),
