@@ -160,9 +160,7 @@ async function waits(meter: RedisMeter, app: Deployment, sleepers: number): Prom
   };
   const invoke = async (children: number, to = "waits-0") => {
     await app.enqueue(1, { body: { children, to } });
-    // A cron on the free plan has no CPU time for a large family.
-    const ran = children < 30 ? 0 : await app.call<number>("/cron");
-    await app.expectRuns("/cron", children + 1 - ran);
+    await app.expectRuns("/cron", children + 1);
   };
   /** The first round loads scripts and builds indexes. */
   const count = async (name: string, per: number, work: () => Promise<unknown>) => {
