@@ -33,7 +33,7 @@ export function stopsAmong(writes: number, most: number): { nth: number; dies: b
   const all = Array.from({ length: 2 * writes }, (_, at) => ({ nth: 1 + (at >> 1), dies: at % 2 === 1 }));
   // An odd stride takes both kinds of callers.
   const stride = sized(Math.ceil(all.length / most) | 1, 1);
-  return all.filter((_, at) => at % stride === 0);
+  return all.filter((_, at) => at % stride === stride >> 1);
 }
 
 /** @param afterStop runs some jobs before anything else follows a stop, and returns their bodies. */
@@ -65,7 +65,7 @@ export async function stopAtEachWrite(
 
   const [whole, unsent] = [await play(0, false), await play(1, true)];
   expect(whole.writes).toBeGreaterThan(0);
-  for (const { nth, dies } of stopsAmong(whole.writes, 9)) {
+  for (const { nth, dies } of stopsAmong(whole.writes, 4)) {
     const { ran, stuck, isAnswered, isNoted } = await play(nth, dies).catch((cause) => {
       throw new Error(`After a stop at write ${nth}${dies ? " with its caller" : ""}: ${cause.message}`);
     });

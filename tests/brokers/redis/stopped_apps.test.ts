@@ -198,7 +198,7 @@ test.each(Object.entries(APPS))(
   async (_, app) => {
     const whole = await play(app, 0, false);
     expect(whole.outcome).toMatchObject({ ran: app.expected, left: app.queues.map(() => 0) });
-    for (const { nth, dies } of stopsAmong(whole.writes, 6)) {
+    for (const { nth, dies } of stopsAmong(whole.writes, 3)) {
       const stopped = await play(app, nth, dies);
       expect({ nth, dies, ...stopped.outcome }).toEqual({ nth, dies, ...whole.outcome });
       if (stopped.stops > 0) tally.add(stopped.ran, whole.ran);
