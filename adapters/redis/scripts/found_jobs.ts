@@ -49,6 +49,10 @@ local function waits_of(job)
 end
 
 local function characters_in(text)
+  -- gopher-lua is too slow for the loop below. But it pads by characters, so the padding shows their number.
+  if #text > 1000 and #string.format('%2s', '\195\164') == 3 then
+    return 999999 + #text - #string.format('%999999s', text)
+  end
   local count = #text
   -- In parts, because gopher-lua copies the text for each match.
   for at = 1, #text, 500 do

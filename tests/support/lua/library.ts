@@ -59,8 +59,8 @@ const SET = String.raw`\[\^?(?:[^%\]-]-[^%\]-]|${ESCAPE}|[^%\]-])+-?\]`;
 const PATTERN = new RegExp(`^(?:${ESCAPE}|${SET}|[^%[])+$`);
 /** A repetition of any byte, or of all but a line's end, could run along a body or a saved text. */
 const UNBOUNDED = /(?:(?<!%)\.|\[\^(?:\\t)?\\n\])[*+-]/;
-/** gopher-lua hands a format to Go, whose other verbs and flags differ from C's. */
-const VERB = /%(?:%|s|(?:0\d+)?(?:d|x|\.\d+f))/g;
+/** gopher-lua hands a format to Go, whose other verbs and flags differ from C's. `characters_in` tests its widths. */
+const VERB = /%(?:%|s|2s|999999s|(?:0\d+)?(?:d|x|\.\d+f))/g;
 
 export function checkLibrary(script: LuaScript, node: Node, report: Report): void {
   const name = script.globalName(node);
@@ -121,5 +121,5 @@ function checkFormat(script: LuaScript, call: CallExpression, report: Report): v
   if (text.replace(VERB, "").includes("%") || verbs.length !== args.length)
     report(call, "Use a plain format");
   // Go would print its complaint into the result.
-  if (args.some((arg, at) => verbs[at] !== "%s" && mayBeText(script, arg))) report(call, "Use tonumber");
+  if (args.some((arg, at) => !verbs[at]?.endsWith("s") && mayBeText(script, arg))) report(call, "Use tonumber");
 }
