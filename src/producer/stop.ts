@@ -4,8 +4,7 @@
  * enqueue. Full searches follow, until one has met only jobs that stand still.
  *
  * Each call does one page. The cursor carries the state, so that another invocation can go on.
- * If the queues alone may use up an invocation's requests, the last queue's hold keeps the cursor too. So a
- * caller that only repeats the cancel also gets to its end.
+ * If a caller only repeats a cancel that has run out of requests, the last queue's hold keeps the cursor.
  *
  * @module
  */
@@ -13,7 +12,8 @@ import { offers } from "../broker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import type { BulkPage, RunFilter } from "../job/list/types.ts";
 import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
-import { type Hold, readPauses } from "../job/paused_keys/store.ts";
+import { changePauses } from "../job/paused_keys/changes.ts";
+import type { Hold } from "../job/paused_keys/store.ts";
 import { storedId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
 import { Cancellation } from "../workflow/cancellation.ts";
@@ -28,6 +28,9 @@ const REQUESTS_PER_HOLD = 8;
 const REQUESTS_PER_QUEUE = 20;
 /** How often a stop stores its cursor within the requests of one invocation. */
 const SAVES_PER_INVOCATION = 4;
+
+/** Ends the id of a stop that repeats an unfinished one. A first one spends no request on its cursor. */
+const REPEATED = "_";
 
 const PHASES = ["hold", "search", "release"] as const;
 /** Matches the end of a stop's cursor. */
@@ -68,10 +71,13 @@ export async function stopPage(
     return nextPage(targets, platform, filter, readCursor(cursor) ?? newStop(platform), search);
 
   const query = hashOf(JSON.stringify([filter, targets.map(({ queue }) => queue.name)]));
-  const stop = readCursor(cursor ?? (await storedCursor(last, query))) ?? newStop(platform);
+  const stop = readCursor(cursor) ?? (await beginOrContinue(last, filter, query));
   const usedShares = (): number => Math.floor((broker.requests / requests) * SAVES_PER_INVOCATION);
   const before = usedShares();
-  const page = await nextPage(targets, platform, filter, stop, search);
+  // A new stop has held the last queue already.
+  const isNew = cursor === undefined && stop.phase === "hold" && stop.searched === 0;
+  const page = await nextPage(isNew ? targets.slice(0, -1) : targets, platform, filter, stop, search);
+  if (!stop.id.endsWith(REPEATED)) return page;
   const next = readCursor(page.cursor);
   if (next && (usedShares() > before || next.phase !== stop.phase || next.needed > stop.needed)) {
     const progress = { query, cursor: cursorOf(next) };
@@ -86,11 +92,24 @@ function newStop(platform: ControlTarget["platform"]): Stop {
   return { place: "", phase: "hold", id: hashOf(platform.randomId()), heldUntil, searched: 0, needed: 2 };
 }
 
-async function storedCursor({ queue, platform }: ControlTarget, query: string): Promise<string | undefined> {
-  if (!offers(queue, "records")) return undefined;
-  const { holds } = await readPauses({ queue, platform, send: (_, call) => call() });
-  return holds.findLast(({ progress, until }) => progress?.query === query && until > platform.wallNow())
-    ?.progress?.cursor;
+/** Returns the stop whose cursor this queue has stored. Otherwise holds the queue for a new one. */
+async function beginOrContinue(
+  { queue, platform }: ControlTarget,
+  filter: RunFilter,
+  query: string,
+): Promise<Stop> {
+  const [first, of] = [newStop(platform), heldBy(filter)];
+  let stop = first;
+  if (!offers(queue, "records")) return stop;
+  await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
+    const earlier = pauses.holds.filter((hold) => hold.of === of && hold.until > platform.wallNow());
+    const stored = readCursor(
+      earlier.findLast(({ progress }) => progress?.query === query)?.progress?.cursor,
+    );
+    stop = stored ?? { ...first, id: first.id + (earlier.length > 0 ? REPEATED : "") };
+    if (!stored) pauses.holds = [...pauses.holds, { of, by: stop.id, until: stop.heldUntil }];
+  });
+  return stop;
 }
 
 function heldBy({ key, tag = "" }: RunFilter): Hold["of"] {

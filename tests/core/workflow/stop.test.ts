@@ -450,9 +450,14 @@ describe("a cancel that is repeated on the free plan without its cursor", () => 
     },
   );
 
+  test("needs no repeat if it just fits into one invocation", async () => {
+    const { cancel } = await filled(4);
+    expect(await cancel()).toEqual({ changed: 4, refused: [] });
+  });
+
   test("does not continue a cancel with another filter", async () => {
     const { ran, queues, cancel, finish, work } = await filled(5);
-    expect(await cancel({ until: 1 })).toBeUndefined();
+    for (const _ of ["first", "repeat"]) expect(await cancel({ until: 1 })).toBeUndefined();
     await finish();
     await work(1_000, ...queues);
     expect(ran).toEqual([]);
@@ -460,7 +465,7 @@ describe("a cancel that is repeated on the free plan without its cursor", () => 
 
   test("begins again once the hold has ended", async () => {
     const { platform, ran, queues, fill, cancel, finish, work } = await filled(5);
-    expect(await cancel()).toBeUndefined();
+    for (const _ of ["first", "repeat"]) expect(await cancel()).toBeUndefined();
     await platform.pass(HOLD_MS);
     await fill("later");
     await finish();
