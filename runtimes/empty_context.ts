@@ -29,12 +29,14 @@ const ofImport = /* @__PURE__ */ (() =>
 let proven: Promise<Trick | undefined> | undefined;
 let ofBun: Promise<Resource> | undefined;
 
-export async function emptyContext(): Promise<InContext> {
+export async function emptyContext(marked: InContext = (run) => run()): Promise<InContext> {
   const Resource = AsyncResource;
   // On workerd, a context cannot be kept for a later request.
-  if (Resource === undefined || ofImport === undefined) return await outsideRequests(captureContext);
+  if (Resource === undefined || ofImport === undefined)
+    return await outsideRequests(() => marked(captureContext));
   proven ??= prove(trickOfRuntime(), Resource);
-  const empty = (await (await proven)?.(Resource)) ?? ofImport;
+  const unmarked = (await (await proven)?.(Resource)) ?? ofImport;
+  const empty = await unmarked.runInAsyncScope(() => marked(() => new Resource("eddy")));
   if ("Bun" in globalThis || "Deno" in globalThis) return (run) => empty.runInAsyncScope(run);
   // Before Node 24, `enterWith` changes the current resource. So each call gets its own.
   return (run) => empty.runInAsyncScope(() => new Resource("eddy")).runInAsyncScope(run);

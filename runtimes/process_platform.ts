@@ -69,9 +69,9 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
       connections: Math.min(options.connections, options.limits?.connections ?? Number.POSITIVE_INFINITY),
     }),
     asyncContext,
-    emptyContext() {
+    emptyContext(marked) {
       shareVercelToken();
-      return emptyContext();
+      return emptyContext(marked);
     },
     containRejections: containRejections(setImmediate),
     inspect: async () => (await import("./inspect_process.ts")).inspectProcess(platform),

@@ -87,9 +87,9 @@ export interface Platform {
   readonly asyncContext?: AsyncContext | undefined;
   /**
    * Returns a context in which no `AsyncLocalStorage` has a value. Each worker and drain asks once, and calls
-   * its handlers and listeners there.
+   * its handlers and listeners there. `marked` adds values of Eddy's own to that context.
    */
-  readonly emptyContext?: (() => Promise<InContext>) | undefined;
+  readonly emptyContext?: ((marked?: InContext) => Promise<InContext>) | undefined;
   /**
    * Calls `run` in a task of its own, and resolves after that task's microtasks. The rejections that they
    * leave unhandled go to `report`, and not to the process.

@@ -62,13 +62,13 @@ async function runCase(context: Context, one: Case, broker: EdgeBroker, bare: st
   await using stack = new AsyncDisposableStack();
   const { folder } = stack.adopt(new Scratch(), (scratch) => scratch.remove());
   const { entry = "app.js", hasCredentials, bar } = one;
-  const hasNats = NATS.includes(one);
+  const hasNats = broker.flags.includes("nodejs_compat");
   const start = async (file: string, checkout: string, variables = broker.variables, requests = 0) => {
     const script = join(folder, `${crypto.randomUUID()}.js`);
     await bundle({ entry: file, checkout, hasNats, outfile: script });
-    const contender = stack.use(
-      await Contender.start({ script, flags: broker.flags, variables }, broker, one),
-    );
+    // The README sets `nodejs_compat`. A bare Worker on Redis is faster without it.
+    const flags = file === bare ? broker.flags : ["nodejs_compat"];
+    const contender = stack.use(await Contender.start({ script, flags, variables }, broker, one));
     contender.requests = requests;
     await contender.setUp();
     return contender;

@@ -23,7 +23,7 @@ export async function edgeRedis(): Promise<EdgeBroker> {
   const { server, url, token, stop } = await startRedisHttp();
   return {
     variables: { UPSTASH_REDIS_REST_URL: url, UPSTASH_REDIS_REST_TOKEN: token },
-    flags: ["nodejs_compat"],
+    flags: [],
     lingerMs: 0,
     async requests() {
       const stats = String(await server.command("INFO", "commandstats"));

@@ -38,13 +38,13 @@ function capture(): InContext {
 }
 
 /** Returns a context that has nothing but the caller's bindings. */
-export function onlyBindings(): Promise<InContext> {
+export function onlyBindings(marked: InContext = (run) => run()): Promise<InContext> {
   if (!("withEnv" in cloudflare)) return outsideRequests(capture);
   const bindings = envWith(cloudflare.env, {});
   const leave = (): Promise<InContext> =>
     outsideRequests(() => {
       if (currentHidden() !== undefined) consoleLog("error", CONTEXT_REMAINS, {});
-      return cloudflare.withEnv(bindings, capture) as InContext;
+      return cloudflare.withEnv(bindings, () => marked(capture)) as InContext;
     });
   // The empty values are a marker, which must be gone outside the request.
   return cloudflare.withEnv(envWith({}, {}), leave) as Promise<InContext>;

@@ -54,7 +54,7 @@ export async function hostedDrain(
   const { queues, limits } = resolveDrainOptions(definition, deps, spent);
   const { broker, platform } = deps;
   const budget = new DrainBudget(platform, broker, { ...limits, isBackground, requestsAfter }, spent);
-  const inEmptyContext = platform.emptyContext && (await platform.emptyContext());
+  const inEmptyContext = platform.emptyContext && (await platform.emptyContext(host.inJobContext));
   const log = definition.log ?? deps.log ?? platform.log;
   const events = eventsOf(definition, deps.on, { platform, log, inContext: inEmptyContext, budget });
   try {
@@ -83,7 +83,7 @@ async function openAndDrain(
     onStart,
     isBackground = false,
     requestsAfter: _,
-    inJobContext,
+    inJobContext: __,
     lingerMs,
     spent = NOTHING_SPENT,
     ...forLoop
@@ -110,8 +110,7 @@ async function openAndDrain(
     onCutShort: warnings.cutShort,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);
-  loop.state.inEmptyContext =
-    inEmptyContext && inJobContext ? (run) => inEmptyContext(() => inJobContext(run)) : inEmptyContext;
+  loop.state.inEmptyContext = inEmptyContext;
   const drain = new Drain(loop, budget, platform);
   const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
   /** The queue of the last job that has ended, until the other queues were polled after it. */
