@@ -88,7 +88,7 @@ const MAX_DELETED_AT_ONCE = 20;
 /** How long Redis keeps the first parts of a large enqueue while the others are on their way. */
 const KEEP_PART_MS = 600_000;
 /** The last arguments of an exchange without renewals, a claim and a history. */
-const ONLY_SETTLES = ["0", "0", "0", "", "0", "0", ""];
+const ONLY_SETTLES = ["0", "0", "0", "", "0", "0", "0", ""];
 /** An exchange that only goes on with the queue's upkeep: its messages, their index, or a recount. */
 const CATCH_UP = ["0", "", "0", ...ONLY_SETTLES];
 const MAX_CATCH_UP_STEPS = 20;
@@ -471,6 +471,7 @@ export class RedisQueue implements BrokerQueue {
       claim?.leaseId ?? "",
       String(Math.min(claim?.maxBytes ?? maxReplyBytes, maxReplyBytes)),
       String(largestRecord(this.#connection.options)),
+      String(this.#client.runAll ? MAX_STEP_JOBS : (claim?.max ?? 0)),
       ...historyArgs(history),
     ]);
     const replies = await this.#runAll(verb, EXCHANGE, steps);

@@ -29,7 +29,7 @@ import { SIGNAL_NAMES } from "./waits.ts";
 /**
  * Arguments: generation; lease in milliseconds; `=` and the memo to store, or `''`; number of leases to
  * settle, and each; number of leases to renew, and each; `1` to read INFO; number of jobs to claim; the
- * lease's id; the most bytes of all records, and of one; the history to write.
+ * lease's id; the most bytes of all records, and of one; the most jobs with keys; the history to write.
  *
  * Reply: `ok`, the results of each settled lease, those of the renewals, the sections `stats` and `memory` of
  * INFO, the milliseconds until more jobs may be ready, the records, the field `cancelled` if leases were
@@ -82,6 +82,7 @@ local stats, memory = verify and info('stats') or '', verify and info('memory') 
 
 local request = {
   max = tonumber(arg()), id = arg(), most_bytes = tonumber(arg()), most_record = tonumber(arg()),
+  most_keyed = tonumber(arg()),
 }
 local records, next_due = {}, nil
 if request.max > 0 then

@@ -89,7 +89,7 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
 
   -- Returns the reply if the rest of the request is a claim of plain jobs.
   local function claim()
-    local renewals, verify, wanted, id, most_bytes, _, history = unpack(ARGV, cursor + 1, cursor + 7)
+    local renewals, verify, wanted, id, most_bytes, _, _, history = unpack(ARGV, cursor + 1, cursor + 8)
     if renewals ~= '0' or verify ~= '0' or wanted == '0' or history ~= '' then return end
     if state.paused or state.normal_passed + state.low_passed > 0 then return end
     if wanted * state.largest > tonumber(most_bytes) then return end

@@ -1,5 +1,4 @@
 import { MOST_PASSED_OVER } from "../../kit/levels.ts";
-import { MAX_STEP_JOBS } from "../steps.ts";
 import { lua } from "./lua.ts";
 
 /**
@@ -169,7 +168,7 @@ end
 -- is_plain says that only the list of normal priority has jobs.
 local function pick(request, is_plain)
   -- Jobs with keys take more work, here and at their ack.
-  local max = state.keys and math.min(request.max, ${MAX_STEP_JOBS}) or request.max
+  local max = state.keys and math.min(request.max, request.most_keyed) or request.max
   local batch = {
     max = state.rules and math.min(max, (room())) or max,
     bytes_left = request.most_bytes, most_record = request.most_record, is_plain = is_plain,

@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from "bun:test";
 import { once } from "node:events";
 import { DEAD, ids, idsOf, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
+import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
 import { createJobs, jobFor, queue } from "../../../runtimes/app/mod.ts";
 import type { Broker } from "../../../src/broker.ts";
 import { withChangedScripts } from "../../support/changed_scripts.ts";
@@ -165,4 +166,17 @@ test("each step adds to the timeout of its request", async () => {
   const stored = redis.connect({ url: silent.url.origin }).queue("work", { ...LONG, requestTimeoutMs: 10 });
   const keyed = idsOf("j", 200).map((id) => job(id, { key: "k" }));
   await expect(stored.enqueue("r", keyed, { mayBePartial: true })).rejects.toThrow("within 510 ms");
+});
+
+test("a claim of jobs with keys is limited to one step only over HTTP", async () => {
+  const [http, tcp] = [
+    await appOn(),
+    await appOn(new RedisTcpBroker({ url: redis.server.url, prefix: "tcp" })),
+  ];
+  for (const { jobs } of [http, tcp])
+    await jobs.enqueueMany(
+      work,
+      numbered(300, (n) => ({ key: `k${n}` })),
+    );
+  expect([(await take(http.stored, 256)).length, (await take(tcp.stored, 256)).length]).toEqual([100, 256]);
 });

@@ -121,5 +121,6 @@ function checkFormat(script: LuaScript, call: CallExpression, report: Report): v
   if (text.replace(VERB, "").includes("%") || verbs.length !== args.length)
     report(call, "Use a plain format");
   // Go would print its complaint into the result.
-  if (args.some((arg, at) => !verbs[at]?.endsWith("s") && mayBeText(script, arg))) report(call, "Use tonumber");
+  if (args.some((arg, at) => !verbs[at]?.endsWith("s") && mayBeText(script, arg)))
+    report(call, "Use tonumber");
 }
