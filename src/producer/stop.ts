@@ -11,8 +11,8 @@
 import { offers } from "../broker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import type { BulkPage, RunFilter } from "../job/list/types.ts";
-import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
 import { changePauses } from "../job/paused_keys/changes.ts";
+import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
 import type { Hold } from "../job/paused_keys/store.ts";
 import { storedId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
