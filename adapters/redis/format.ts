@@ -17,7 +17,10 @@ export const FORMAT = 3;
  */
 export const SPREAD_FORMAT = 4;
 
-/** Stands in for {@linkcode FORMAT} while a script works. Only a stopped one leaves it: see `scripts/notes.ts`. */
+/**
+ * Stands in for {@linkcode FORMAT} while a script works. Only a stopped one leaves it: see
+ * `scripts/notes.ts`.
+ */
 export const NOTED_FORMAT = 2;
 
 /** The code of that error reply. The queue's format follows it. */

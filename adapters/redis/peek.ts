@@ -15,7 +15,10 @@ const MAX_READ_BYTES = 4 * MAX_STEP_BYTES;
 
 const LEVELS = { high: 0, normal: 1, low: 2 } as const;
 
-/** Lists jobs. A step sees a limited number of jobs and a reply holds `maxBytes`, so this may take several requests. */
+/**
+ * Lists jobs. A step sees a limited number of jobs and a reply holds `maxBytes`, so this may take several
+ * requests.
+ */
 export async function peekJobs(
   run: ScriptCaller,
   state: JobState,

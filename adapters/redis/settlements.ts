@@ -48,7 +48,9 @@ interface Group {
 }
 
 interface SettlementPlan {
-  /** The script's arguments for each step: the number of groups, then each group. There is at least one step. */
+  /**
+   * The script's arguments for each step: the number of groups, then each group. There is at least one step.
+   */
   readonly steps: string[][];
   /** Returns the results in the request's order, or `undefined` if the reply does not fit. */
   results(reply: unknown): SettleResult[] | undefined;

@@ -18,7 +18,10 @@ export const MAX_STEPS = 50;
 /** Runs a script on a queue. */
 export interface ScriptCaller {
   (script: string, args: string[]): Promise<unknown[]>;
-  /** Runs it once for each list of arguments, over HTTP in one request. Later steps may run after a failed one. */
+  /**
+   * Runs it once for each list of arguments, over HTTP in one request. Later steps may run after a failed
+   * one.
+   */
   all(script: string, steps: readonly string[][]): Promise<unknown[][]>;
 }
 

@@ -2,8 +2,8 @@
  * The Lua code for groups. `src/port/groups.ts` has their rules.
  *
  * A group is the hash `members:ID`. `groupText` writes its fields, except for the time `at` and the queue
- * `by` which it was last counted. The sorted set `groups` lists the ids. In the pending job's queue, `pending` has
- * `JOB|QUEUE|ID`. A queue that ever had a member or a pending job has the field `grouped`, and
+ * `by` which it was last counted. The sorted set `groups` lists the ids. In the pending job's queue,
+ * `pending` has `JOB|QUEUE|ID`. A queue that ever had a member or a pending job has the field `grouped`, and
  * other queues pay no command for groups.
  *
  * A change notes the events of its jobs, and calls `update_groups` as the last step before its commit.

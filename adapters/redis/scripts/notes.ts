@@ -2,18 +2,19 @@
  * The note from which the next script cleans up after a stopped one. Read `writes.ts` first.
  *
  * The order of writes loses no job, but it can leave a counter wrong, or a job in two places. That only repeats
- * a plain job, so queues of plain jobs need no note. Other scripts set the queue's field `note` before they move
- * a job, and empty it at their end. A script that finds a note knows that its writer was stopped, and recounts.
+ * a plain job, so queues of plain jobs need no note. Other scripts set the queue's field `note` before they
+ * move a job, and empty it at their end. A script that finds a note knows that its writer was stopped, and
+ * recounts.
  *
  * The copy of a run would miss its signals, and that of a group's member would count twice. So in their queues
  * the note also lists commands. Until the commit they undo the change, and afterwards they complete it.
  *
  * - `note` is `PARTS|CHANGE|OWNER`. The fields `note:1` to `note:PARTS` have the commands, last one first.
  *   A command may have a condition: an answer, or its beginning, and the read that must return it.
- * - Each queue has a note for its own keys. A change of several queues has a name, and commits in its owner, the
- *   script's queue. The others undo it only while the owner's note has that name.
- * - Earlier releases know no notes, and the commands are wrong once one of those has moved jobs. So a note comes
- *   with a flaw that they fix first: the format {@linkcode NOTED_FORMAT}, or else a missing `counted`.
+ * - Each queue has a note for its own keys. A change of several queues has a name, and commits in its owner,
+ *   the script's queue. The others undo it only while the owner's note has that name.
+ * - Earlier releases know no notes, and the commands are wrong once one of those has moved jobs. So a note
+ *   comes with a flaw that they fix first: the format {@linkcode NOTED_FORMAT}, or else a missing `counted`.
  *
  * @module
  */

@@ -2,20 +2,20 @@
  * How scripts write. **A script may end after any write, so store a job before anything says that it is stored,
  * and stop saying so before you delete it.**
  *
- * Upstash stops a script after about 250 ms, and Redis may refuse any write: at a quota, without a permission, or
- * on a key of the wrong type. Neither takes earlier writes back. So a script is a series of changes, such as
- * "settle this lease" or "claim", and a change has three phases:
+ * Upstash stops a script after about 250 ms, and Redis may refuse any write: at a quota, without a
+ * permission, or on a key of the wrong type. Neither takes earlier writes back. So a script is a series of
+ * changes, such as "settle this lease" or "claim", and a change has three phases:
  *
  * 1. It stores jobs in their new places (`store`, `push`, `zadd`). An entry that leads to a job comes first,
  *    and readers skip one that leads nowhere. The change still reads jobs in their old places.
  * 2. `commit` in `script.ts` takes and frees their ids, and remembers the request (`on_stored`).
  * 3. It then deletes the jobs in their old places (`on_commit`, `pop`).
  *
- * Wherever that ends, a job is in one place or in two, and no id is taken without a job. The next script removes
- * the copies that would do harm (`notes.ts`), and derives the counters again (`recount.ts`).
+ * Wherever that ends, a job is in one place or in two, and no id is taken without a job. The next script
+ * removes the copies that would do harm (`notes.ts`), and derives the counters again (`recount.ts`).
  *
- * A refusal can last, and each new try would add copies. So a script that meets one before the third phase undoes
- * its change (`on_undo`). That takes deletes, which a full database allows.
+ * A refusal can last, and each new try would add copies. So a script that meets one before the third phase
+ * undoes its change (`on_undo`). That takes deletes, which a full database allows.
  *
  * `tests/brokers/redis/stopped_scripts.test.ts` stops every script before each of its writes.
  *
