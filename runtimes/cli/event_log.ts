@@ -5,9 +5,10 @@
  */
 
 import { BrokerRefusedError } from "../../src/errors.ts";
-import { logIn } from "../../src/internal.ts";
-import type { EddyEvent, LogSink } from "../../src/mod.ts";
+import type { LogSink } from "../../src/log.ts";
+import { logIn } from "../../src/partitions/definition.ts";
 import type { Platform } from "../../src/platform.ts";
+import type { EddyEvent } from "../../src/worker/events.ts";
 import { JobTotals } from "./job_totals.ts";
 
 const FIELD = { ack: "acked", retry: "retried", dead: "dead", release: "released" } as const;

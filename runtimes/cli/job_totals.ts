@@ -3,8 +3,10 @@
  *
  * @module
  */
-import type { EddyEvent, LogSink } from "../../src/mod.ts";
+
+import type { LogSink } from "../../src/log.ts";
 import type { CancelTimer, Platform } from "../../src/platform.ts";
+import type { EddyEvent } from "../../src/worker/events.ts";
 
 /**
  * How often totals are logged while jobs run, in milliseconds. When the last job has ended, that is logged at

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { AttemptDetails, CallDetails, LogLine, RunDetails } from "../../src/mod.ts";
 import { type Span, type TimeAxis, timeAxis } from "../../src/util/time_axis.ts";
+import type { AttemptDetails, CallDetails, LogLine, RunDetails } from "../../src/workflow/journal/details.ts";
 import { measuredDuration } from "./duration.ts";
 import { shortened, shownMoment } from "./printable.ts";
 import { foldedStack } from "./stack_trace.ts";

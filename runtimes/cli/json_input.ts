@@ -5,7 +5,7 @@
  */
 
 import { Buffer } from "node:buffer";
-import { jsonMistake, openBrackets } from "../../src/internal.ts";
+import { jsonMistake, openBrackets } from "../../src/define/json_mistakes.ts";
 import { InputError } from "./io.ts";
 
 /** An array is held in memory, because it is checked before its first element is enqueued. */

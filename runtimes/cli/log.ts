@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { LogLevel, LogSink } from "../../src/mod.ts";
+import type { LogLevel, LogSink } from "../../src/log.ts";
 import { fieldJson, jsonLine } from "../console_log.ts";
 import { printable } from "./printable.ts";
 import { isOwnFrame } from "./stack_trace.ts";

@@ -6,8 +6,9 @@
 
 import { isJobId, type JobState } from "../../src/broker.ts";
 import { UnknownJobError } from "../../src/errors.ts";
-import { type ChangedJob, expectedId } from "../../src/internal.ts";
-import { storedId } from "../../src/mod.ts";
+import { expectedId } from "../../src/job/enqueue/new_jobs.ts";
+import { storedId } from "../../src/names.ts";
+import type { ChangedJob } from "../../src/workflow/control.ts";
 import { FAILED_HELP } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
 

@@ -5,8 +5,9 @@
  */
 
 import { type JobState, PARENT_HEADER } from "../../src/broker.ts";
-import { parentOf } from "../../src/internal.ts";
-import { shownId, statusOf } from "../../src/mod.ts";
+import { statusOf } from "../../src/job/status.ts";
+import { parentOf } from "../../src/job/waits/answers.ts";
+import { shownId } from "../../src/names.ts";
 import { printable, printableJson, shownMoment } from "./printable.ts";
 import type { AtQueue } from "./queue_command.ts";
 import { shownAttempts, shownReason, shownState } from "./states.ts";

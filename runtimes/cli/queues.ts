@@ -6,9 +6,11 @@
 
 import { existsSync } from "node:fs";
 import { type Broker, type BrokerQueue, isQueueName, QUEUE_NAME_HELP } from "../../src/broker.ts";
+import { defaultSettings, type QueueDefinition, queue } from "../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { PARTITION_QUEUE } from "../../src/diagnostics.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
-import { defaultSettings, offered, PARTITION_QUEUE } from "../../src/internal.ts";
-import { type QueueDefinition, queue, type WorkerDefinition } from "../../src/mod.ts";
+import { offered } from "../../src/job/offered.ts";
 import { didYouMean } from "../../src/util/validate.ts";
 import {
   type BrokerSpec,

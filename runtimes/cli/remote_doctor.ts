@@ -4,9 +4,10 @@
  * @module
  */
 import * as v from "valibot";
-import { isToken } from "../../src/http/mod.ts";
-import { type DoctorReport, FINDING_STATUSES, failed, sumOfCleanUps } from "../../src/internal.ts";
-import type { Finding } from "../../src/mod.ts";
+import type { Finding } from "../../src/diagnostics.ts";
+import { FINDING_STATUSES, failed } from "../../src/diagnostics.ts";
+import { isToken } from "../../src/http/auth.ts";
+import { type DoctorReport, sumOfCleanUps } from "../../src/producer/doctor/doctor.ts";
 import type { Context } from "./command.ts";
 import { UsageError } from "./flags.ts";
 import { PartitionNeeded } from "./partitions/choice.ts";

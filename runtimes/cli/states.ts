@@ -4,7 +4,8 @@
  * @module
  */
 import type { JobState } from "../../src/broker.ts";
-import { type RunDetails, statusOf } from "../../src/mod.ts";
+import { statusOf } from "../../src/job/status.ts";
+import type { RunDetails } from "../../src/workflow/journal/details.ts";
 
 /** Returns the broker's name for a value of `--state`. */
 export function storedState(name: string): JobState {

@@ -5,7 +5,7 @@
  */
 import process from "node:process";
 import { cutErrorText, describeThrown } from "../../src/errors.ts";
-import type { LogSink } from "../../src/mod.ts";
+import type { LogSink } from "../../src/log.ts";
 import { placesOf } from "./stack_trace.ts";
 
 const EVENTS = ["uncaughtException", "unhandledRejection"] as const;

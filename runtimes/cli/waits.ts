@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { JobDetails } from "../../src/mod.ts";
+import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { shownMoment } from "./printable.ts";
 
 /** Returns one text for each wait: `signal "clicked" until 2026-12-20T09:12:31.520Z`. */

@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { dirname, relative, resolve, sep } from "node:path";
 import process from "node:process";
 import { type FSWatcher, watch } from "chokidar";
-import type { LogSink } from "../../src/mod.ts";
+import type { LogSink } from "../../src/log.ts";
 import { type Context, MISUSED } from "./command.ts";
 import { systemCodeOf } from "./output.ts";
 

@@ -9,9 +9,11 @@ import type { MiddlewareHandler } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { type Broker, supports } from "../broker.ts";
-import { Producer } from "../internal.ts";
-import type { LogSink, RunningWorker, StreamSigner, WorkerDefinition } from "../mod.ts";
+import type { WorkerDefinition } from "../define/worker.ts";
+import type { StreamSigner } from "../job/streams/token.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
+import { Producer } from "../producer/producer.ts";
 import {
   callable,
   DEFINITION,
@@ -23,6 +25,7 @@ import {
   validate,
   whole,
 } from "../util/validate.ts";
+import type { RunningWorker } from "../worker/worker.ts";
 import { accessOf, guard, tokenGuard } from "./auth.ts";
 import { batchRoute } from "./batch.ts";
 import { doctorRoute } from "./doctor.ts";

@@ -6,7 +6,7 @@
 
 import type { Context, MiddlewareHandler } from "hono";
 import * as v from "valibot";
-import { firstLines } from "../internal.ts";
+import { firstLines } from "../root_cause.ts";
 import { invalid, validateValue } from "../util/validate.ts";
 import { READ_METHODS, Refusal } from "./request.ts";
 

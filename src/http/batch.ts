@@ -8,17 +8,11 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { JOB_ID, type RawBody } from "../broker.ts";
+import { byteLength, encodeBody, malformed } from "../define/body.ts";
+import { isValueTooDeep, TOO_DEEP } from "../define/json.ts";
+import type { QueueDefinition } from "../define/queue.ts";
 import { InvalidBodyError } from "../errors.ts";
-import {
-  byteLength,
-  encodeBody,
-  isValueTooDeep,
-  JOB_DURATIONS,
-  JOB_OPTIONS,
-  malformed,
-  TOO_DEEP,
-} from "../internal.ts";
-import type { QueueDefinition } from "../mod.ts";
+import { JOB_DURATIONS, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
 import { fromBase64 } from "../util/base64.ts";
 import { options } from "../util/validate.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";

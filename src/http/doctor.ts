@@ -5,8 +5,9 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { checkHost, doctor } from "../internal.ts";
 import type { Platform } from "../platform.ts";
+import { doctor } from "../producer/doctor/doctor.ts";
+import { checkHost } from "../producer/doctor/host.ts";
 import { options, whole } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE_METHODS, jsonOptionsOf, refuseOtherMethods } from "./request.ts";

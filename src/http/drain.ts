@@ -7,11 +7,14 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
+import type { WorkerDefinition } from "../define/worker.ts";
 import { NotSupportedError } from "../errors.ts";
-import { BUDGET_DURATIONS, BUDGET_LIMITS, hostedDrain, newWriter } from "../internal.ts";
-import type { LogSink, WorkerDefinition } from "../mod.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { options } from "../util/validate.ts";
+import { hostedDrain } from "../worker/drain/drain.ts";
+import { BUDGET_DURATIONS, BUDGET_LIMITS } from "../worker/drain/options.ts";
+import { newWriter } from "../worker/history/entries.ts";
 import type { PastDrains } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {

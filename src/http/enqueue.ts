@@ -7,9 +7,11 @@
 import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import { isJobId } from "../broker.ts";
+import type { QueueDefinition } from "../define/queue.ts";
 import { BrokerError } from "../errors.ts";
-import { type AcceptedLine, ingestLines, lineId, type Producer, type RejectedLine } from "../internal.ts";
-import { type QueueDefinition, storedId } from "../mod.ts";
+import { storedId } from "../names.ts";
+import { type AcceptedLine, ingestLines, lineId, type RejectedLine } from "../producer/ndjson.ts";
+import type { Producer } from "../producer/producer.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,

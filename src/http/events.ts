@@ -6,9 +6,10 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { NotSupportedError } from "../errors.ts";
-import type { EddyEvent, RunningWorker } from "../mod.ts";
 import type { Platform } from "../platform.ts";
 import { options } from "../util/validate.ts";
+import type { EddyEvent } from "../worker/events.ts";
+import type { RunningWorker } from "../worker/worker.ts";
 import { type Access, accessOf, forReaders } from "./auth.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { parametersOf, READ_METHODS, refuseOtherMethods } from "./request.ts";

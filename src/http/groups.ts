@@ -7,7 +7,7 @@ import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId } from "../broker.ts";
-import { cancelGroup, findGroup, GROUP_ID, GROUPS_PER_PAGE, listGroups } from "../internal.ts";
+import { cancelGroup, findGroup, GROUP_ID, GROUPS_PER_PAGE, listGroups } from "../job/groups/lookup.ts";
 import { options, wholeText } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {

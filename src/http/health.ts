@@ -4,8 +4,8 @@
  * @module
  */
 import { BrokerRefusedError } from "../errors.ts";
-import type { RunningWorker } from "../mod.ts";
 import type { Platform } from "../platform.ts";
+import type { RunningWorker } from "../worker/worker.ts";
 import type { QueueRegistry } from "./registry.ts";
 
 /** `ok`, or the first thing that is wrong. */

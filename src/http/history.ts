@@ -5,9 +5,11 @@
  */
 
 import type { Broker, QueueSizes } from "../broker.ts";
-import { MAX_DRAINS, MAX_MINUTES, type PastDrain, MINUTE_MS as STEP_MS } from "../internal.ts";
-import type { EddyEvent, QueueStats, RunningWorker } from "../mod.ts";
 import type { Platform } from "../platform.ts";
+import type { PastDrain } from "../worker/drain/past_drains.ts";
+import type { EddyEvent, QueueStats } from "../worker/events.ts";
+import { MAX_DRAINS, MAX_MINUTES, MINUTE_MS as STEP_MS } from "../worker/history/entries.ts";
+import type { RunningWorker } from "../worker/worker.ts";
 import { Histogram, SECONDS_BOUNDS } from "./histogram.ts";
 
 export type { PastDrain };

@@ -6,9 +6,9 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { BrokerError } from "../errors.ts";
-import { MAX_MINUTES, type StoredHistory } from "../internal.ts";
 import type { Platform } from "../platform.ts";
 import { options, wholeText } from "../util/validate.ts";
+import { MAX_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { parametersOf, READ_METHODS, refuseOtherMethods } from "./request.ts";

@@ -8,27 +8,26 @@ import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId, type PeekedJob } from "../broker.ts";
+import { shownResult } from "../define/shown_value.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { current } from "../job/waits/wait_for_end.ts";
+import { storedId } from "../names.ts";
+import type { Producer } from "../producer/producer.ts";
+import { cancelOrRefuse } from "../producer/refusals.ts";
+import { shownJob, shownWithBody } from "../producer/shown_job.ts";
+import { type JobDetails, RESTART } from "../producer/single_jobs.ts";
+import { idFromSegment } from "../util/id_paths.ts";
+import { options, wholeText } from "../util/validate.ts";
+import { journalOf } from "../workflow/check.ts";
 import {
   type ChangedJob,
-  type ControlTarget,
-  cancelOrRefuse,
-  current,
   deleteJob,
-  journalOf,
-  type Producer,
   pauseRun,
-  RESTART,
   refuseLost,
   restartRun,
   resumeRun,
   runJobNow,
-  shownJob,
-  shownResult,
-  shownWithBody,
-} from "../internal.ts";
-import { type JobDetails, storedId } from "../mod.ts";
-import { idFromSegment } from "../util/id_paths.ts";
-import { options, wholeText } from "../util/validate.ts";
+} from "../workflow/control.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import { BOOLEAN_PARAMETER, supported } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";

@@ -4,8 +4,9 @@
  * @module
  */
 
-import { joinDrains, minuteAt } from "../internal.ts";
 import type { Platform } from "../platform.ts";
+import { joinDrains } from "../worker/drain/past_drains.ts";
+import { minuteAt } from "../worker/history/entries.ts";
 import type { PastDrains, QueueColumns, WorkerHistory } from "./history.ts";
 import { type ReportHistory, storedReport } from "./stored_history.ts";
 

@@ -6,9 +6,11 @@
 
 import { type Broker, type QueueSizes, supports } from "../broker.ts";
 import { BrokerError } from "../errors.ts";
-import { COUNTS, type Counts, named, TROUBLES } from "../internal.ts";
-import type { QueueStats, RunningWorker } from "../mod.ts";
 import type { Platform } from "../platform.ts";
+import { TROUBLES } from "../producer/problems.ts";
+import type { QueueStats } from "../worker/events.ts";
+import { COUNTS, type Counts, named } from "../worker/history/entries.ts";
+import type { RunningWorker } from "../worker/worker.ts";
 import type { Histogram } from "./histogram.ts";
 import type { QueueHistograms, WorkerHistory } from "./history.ts";
 import { type QueueReports, reportQueues } from "./queues.ts";

@@ -5,9 +5,10 @@
  */
 
 import type { Broker, BrokerQueue } from "../broker.ts";
-import { defaultSettings, isUsersQueue, type QueueReading, readQueue } from "../internal.ts";
-import { queue } from "../mod.ts";
+import { defaultSettings, queue } from "../define/queue.ts";
+import { isUsersQueue } from "../diagnostics.ts";
 import type { Platform } from "../platform.ts";
+import { type QueueReading, readQueue } from "../worker/history/activity.ts";
 
 /** How often the broker is asked, in milliseconds. Some brokers search all of their keys for the list. */
 const ASK_EVERY_MS = 60_000;

@@ -5,7 +5,9 @@
  * @module
  */
 import { isEddyError } from "../errors.ts";
-import { type Admit, type PartitionList, partitionOfToken } from "../internal.ts";
+import { partitionOfToken } from "../job/streams/token.ts";
+import type { Admit } from "../partitions/admission.ts";
+import type { PartitionList } from "../partitions/list.ts";
 import { queryOf } from "../util/query.ts";
 import { partitionOf } from "./streams.ts";
 

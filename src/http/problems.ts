@@ -5,7 +5,8 @@
  */
 import { Hono } from "hono/tiny";
 import { supports } from "../broker.ts";
-import { type Problems, problemsOf, readQueue, whyNoWrites } from "../internal.ts";
+import { type Problems, problemsOf, whyNoWrites } from "../producer/problems.ts";
+import { readQueue } from "../worker/history/activity.ts";
 import type { QueueRouteOptions } from "./queues.ts";
 import { assertNoParameters, READ_METHODS, refuseOtherMethods } from "./request.ts";
 

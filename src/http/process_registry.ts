@@ -4,7 +4,8 @@
  * @module
  */
 import type { Broker, BrokerQueue } from "../broker.ts";
-import { type QueueDefinition, queue, type WorkerDefinition } from "../mod.ts";
+import { type QueueDefinition, queue } from "../define/queue.ts";
+import type { WorkerDefinition } from "../define/worker.ts";
 import type { Platform } from "../platform.ts";
 import { type OtherQueue, OtherQueues } from "./other_queues.ts";
 import { QueueRegistry } from "./registry.ts";

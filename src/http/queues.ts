@@ -7,48 +7,32 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { BrokerQueue, JobState, QueueSizes } from "../broker.ts";
+import { LIMIT_DURATIONS } from "../define/handler_durations.ts";
+import { KEY_LIMIT, LIMITS } from "../define/options.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
-import {
-  activityOf,
-  CLEARED_STATE,
-  type ControlTarget,
-  clearQueue,
-  countJobs,
-  FOR_MS,
-  firstLines,
-  ID,
-  JOB_STATES,
-  KEY_LIMIT,
-  LIMIT_DURATIONS,
-  LIMITS,
-  limitedKeys,
-  limitKey,
-  listedJob,
-  listedPage,
-  MAX_MINUTES,
-  MAX_REDRIVEN,
-  mustSupport,
-  PAGE_CURSOR,
-  pausedKeys,
-  pauseKey,
-  pauseQueue,
-  peekJobs,
-  type QueueActivity,
-  type QueueReading,
-  type Redriven,
-  redriveByIds,
-  redriveOldest,
-  resumeKey,
-  type StoredHistory,
-  suspicionsOf,
-  TROUBLES,
-  type TroubledRuns,
-  troubledRuns,
-} from "../internal.ts";
-import type { QueueStats, RunningWorker } from "../mod.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { ID, mustSupport } from "../job/enqueue/new_jobs.ts";
+import { limitedKeys, limitKey } from "../job/key_limits.ts";
+import { FOR_MS, pausedKeys, pauseKey, resumeKey } from "../job/paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
+import { PAGE_CURSOR } from "../producer/job_pages.ts";
+import { peekJobs } from "../producer/peek.ts";
+import { TROUBLES, type TroubledRuns, troubledRuns } from "../producer/problems.ts";
+import { CLEARED_STATE, clearQueue, countJobs, JOB_STATES, pauseQueue } from "../producer/queue_control.ts";
+import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../producer/redrive.ts";
+import { listedJob, listedPage } from "../producer/shown_job.ts";
+import { firstLines } from "../root_cause.ts";
 import { searchFor } from "../util/search.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
+import type { QueueStats } from "../worker/events.ts";
+import {
+  activityOf,
+  type QueueActivity,
+  type QueueReading,
+  suspicionsOf,
+} from "../worker/history/activity.ts";
+import { MAX_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
+import type { RunningWorker } from "../worker/worker.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";

@@ -5,17 +5,12 @@
  */
 
 import { type Broker, type BrokerQueue, isQueueName, QUEUE_NAME_HELP, type QueueRules } from "../broker.ts";
-import {
-  allQueueNames,
-  assertHasWorkflows,
-  type ControlTarget,
-  defaultSettings,
-  hasHistory,
-  type QueueReading,
-  readQueue,
-} from "../internal.ts";
-import { type QueueDefinition, queue, type WorkerDefinition } from "../mod.ts";
+import { defaultSettings, type QueueDefinition, queue } from "../define/queue.ts";
+import type { WorkerDefinition } from "../define/worker.ts";
+import type { ControlTarget } from "../job/control_target.ts";
 import type { Platform } from "../platform.ts";
+import { hasHistory, type QueueReading, readQueue } from "../worker/history/activity.ts";
+import { allQueueNames, assertHasWorkflows } from "../workflow/list/list.ts";
 import type { OtherQueue } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
 

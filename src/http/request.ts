@@ -8,6 +8,8 @@
 import type { Context, Hono } from "hono";
 import * as v from "valibot";
 import { isHeaderName, isHeaderValue } from "../broker.ts";
+import { joined, toText } from "../define/body.ts";
+import type { EnqueueOptions } from "../define/enqueue_options.ts";
 import {
   BrokerError,
   BrokerRefusedError,
@@ -25,8 +27,8 @@ import {
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
-import { JOB_OPTIONS, joined, toText } from "../internal.ts";
-import type { EnqueueOptions, LogSink } from "../mod.ts";
+import { JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
+import type { LogSink } from "../log.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { queryOf } from "../util/query.ts";
 import { isPlain, options, validate, wholeText } from "../util/validate.ts";

@@ -5,9 +5,11 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { ACTS_ON, actOnPage, BULK_CURSOR, CURSOR, endsKey, FILTER, listRuns } from "../internal.ts";
-import type { BulkAction, RunFilter } from "../mod.ts";
+import type { BulkAction, RunFilter } from "../job/list/types.ts";
+import { ACTS_ON, endsKey } from "../job/list/types.ts";
+import { actOnPage, BULK_CURSOR } from "../producer/bulk.ts";
 import { oneOf, options, wholeText } from "../util/validate.ts";
+import { CURSOR, FILTER, listRuns } from "../workflow/list/list.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,

@@ -6,8 +6,10 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
-import { JOB_OPTIONS, managing, scheduleEditor } from "../internal.ts";
+import { JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
 import type { Platform } from "../platform.ts";
+import { scheduleEditor } from "../schedules/editor.ts";
+import { managing } from "../schedules/managing.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { oneOf, options, whole } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";

@@ -8,18 +8,15 @@ import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId, MOST_SIGNALS_LENGTH } from "../broker.ts";
+import { byteLength } from "../define/body.ts";
 import { InvalidOptionError, isEddyError, TooLargeError, UnknownJobError } from "../errors.ts";
-import {
-  assertTakesMessages,
-  byteLength,
-  JOB_DURATIONS,
-  JOB_OPTIONS,
-  MAX_SIGNAL_LENGTH,
-  signalJob,
-} from "../internal.ts";
-import { storedId } from "../mod.ts";
+import { JOB_DURATIONS, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
+import { MAX_SIGNAL_LENGTH } from "../job/waits/signal.ts";
+import { storedId } from "../names.ts";
+import { assertTakesMessages } from "../producer/refusals.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { flag, options } from "../util/validate.ts";
+import { signalJob } from "../workflow/control.ts";
 import { storedBodyOf } from "./batch.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 import { idOf } from "./jobs.ts";

@@ -4,17 +4,9 @@
  * @module
  */
 
-import {
-  averageOf,
-  COUNTS,
-  drainsOf,
-  joinDrains,
-  MINUTE_MS,
-  minuteAt,
-  named,
-  type PastDrain,
-  type StoredHistory,
-} from "../internal.ts";
+import { drainsOf, joinDrains, type PastDrain } from "../worker/drain/past_drains.ts";
+import { averageOf } from "../worker/history/activity.ts";
+import { COUNTS, MINUTE_MS, minuteAt, named, type StoredHistory } from "../worker/history/entries.ts";
 import type { HistoryReport } from "./history.ts";
 
 /**

@@ -5,7 +5,8 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { type StreamOptions, type StreamSigner, streamResponse, streamToken } from "../mod.ts";
+import { type StreamOptions, streamResponse } from "../job/streams/response.ts";
+import { type StreamSigner, streamToken } from "../job/streams/token.ts";
 import { options, whole } from "../util/validate.ts";
 import { idOf } from "./jobs.ts";
 import type { QueueRegistry } from "./registry.ts";

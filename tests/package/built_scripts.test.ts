@@ -61,8 +61,7 @@ test("Postgres accepts that SQL", async () => {
   }
 }, 120_000);
 
-test("all other code is the output of tsc, once the doors are resolved", async () => {
-  await Bun.$`${process.execPath} tools/resolve_doors.ts ${plain}`.cwd(ROOT);
+test("all other code is the output of tsc", () => {
   const modulesIn = (root: string): string[] =>
     [...new Bun.Glob("{src,adapters,runtimes}/**").scanSync(root)].sort();
   expect(modulesIn(built)).toEqual(modulesIn(plain));

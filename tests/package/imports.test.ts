@@ -5,8 +5,6 @@ import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import {
   circlesIn,
-  namesFrom,
-  namesOfDoor,
   ROOMS,
   ROOT,
   reachedFrom,
@@ -113,11 +111,10 @@ describe("imports", () => {
   });
 
   test("between the folders of src follow the order in how-eddy-works.md, also for types", () => {
-    // The files directly in src count as one folder. Only the two doors import from everywhere.
-    const doors = ["src/mod.ts", "src/internal.ts"];
+    // The files directly in src count as one folder. Only the public module imports from everywhere.
     const folderOf = (path: string): string => dirname(path).split("/").slice(0, 2).join("/");
     const imports = new Map<string, string[]>();
-    for (const source of sources.filter(({ path }) => room(path) === "src" && !doors.includes(path))) {
+    for (const source of sources.filter(({ path }) => room(path) === "src" && path !== "src/mod.ts")) {
       const own = folderOf(source.path);
       // The few imports of compat have a test of their own.
       const folders = source.imports
@@ -207,6 +204,7 @@ test("current code imports compat only to export it, for job.step, and to take o
   expect(importers.map(({ path }) => path).sort()).toEqual([
     "runtimes/testing.ts",
     "runtimes/workers/mod.ts",
+    "src/integrations/telemetry/opentelemetry.ts",
     "src/mod.ts",
     "src/schedules/adopt.ts",
     "src/schedules/editor.ts",
@@ -217,16 +215,10 @@ test("current code imports compat only to export it, for job.step, and to take o
   ]);
 });
 
-describe("doors", () => {
-  const CORE_DOOR = "src/internal.ts";
-  const HTTP_DOOR = "src/http/internal.ts";
-  const OUTER = ["runtimes/cli/", "src/http/", "src/integrations/"];
-  /** The public modules, the two contracts and the plain utilities. */
-  const OPEN =
-    /\/mod\.ts$|^src\/http\/clients\/(client|stream)\.ts$|^src\/(broker|platform|errors)\.ts$|^src\/util\//;
+describe("the walls", () => {
   const IN_BROWSER =
     /^src\/http\/(dashboard\/page|clients)\/|^src\/integrations\/ai\/(client|transcript|protocol)\.ts$/;
-  /** The core's files that run in browsers too. A door would bring the server's code along. */
+  /** The core's files that run in browsers too. */
   const FOR_BROWSERS = [
     "src/define/failed_job.ts",
     "src/define/json.ts",
@@ -240,8 +232,6 @@ describe("doors", () => {
     "src/worker/drain/report_words.ts",
     "src/worker/history/entries.ts",
   ];
-  const partOf = (path: string): string | undefined => OUTER.find((folder) => path.startsWith(folder));
-  const outer = sources.filter(({ path }) => partOf(path) !== undefined);
   const links = (from: readonly Source[], isWrong: (path: string, to: string) => boolean): string[] =>
     from.flatMap((source) =>
       source.imports
@@ -250,18 +240,7 @@ describe("doors", () => {
         .map((to) => `${source.path} imports ${to}`),
     );
 
-  test("are the only way from commands, routes and integrations to private files", () => {
-    const isWrong = (path: string, to: string): boolean =>
-      to.startsWith("src/") &&
-      partOf(to) !== partOf(path) &&
-      !OPEN.test(to) &&
-      ![CORE_DOOR, HTTP_DOOR].includes(to) &&
-      !(IN_BROWSER.test(path) && FOR_BROWSERS.includes(to));
-    // A public module is a door itself.
-    expect(links(outer, isWrong)).toEqual(["src/http/mod.ts imports src/producer/ndjson.ts"]);
-  });
-
-  test("are the only way from adapters to more than the two contracts", () => {
+  test("let adapters reach more than the two contracts only through their kit", () => {
     const adapters = sources.filter(({ path }) => path.startsWith("adapters/"));
     const found = links(adapters, (_, to) => /^src\/(?!(broker|platform)\.ts$)/.test(to));
     expect([...new Set(found.map((line) => line.split(" ")[0]))].sort()).toEqual([
@@ -273,25 +252,20 @@ describe("doors", () => {
     ]);
   });
 
-  test("of the adapters load neither the producer, nor the worker, nor workflows", () => {
+  test("keep the producer, the worker and workflows out of that kit", () => {
     const loaded = reachedFrom(["adapters/kit/core.ts", "adapters/kit/mod.ts"], "loads");
     expect(loaded).toContain("src/errors.ts");
     expect(loaded.filter((path) => /^src\/(producer|worker|workflow|compat)\//.test(path))).toEqual([]);
   });
 
-  test("are used by nothing else", () => {
-    const others = sources.filter(({ path }) => room(path) !== "tests" && partOf(path) === undefined);
-    expect(links(others, (_, to) => [CORE_DOOR, HTTP_DOOR].includes(to))).toEqual([]);
+  test("keep the worker out of a command that only reads", () => {
+    const loaded = reachedFrom(["runtimes/cli/commands/stats.ts"], "loads");
+    expect(loaded).toContain("src/producer/problems.ts");
+    expect(loaded).not.toContain("src/worker/worker.ts");
   });
 
-  test.each([CORE_DOOR, HTTP_DOOR])("have only names that are used: %s", (door) => {
-    const used = new Set(outer.flatMap((source) => namesFrom(source, door)));
-    expect(used.size).toBeGreaterThan(0);
-    expect(namesOfDoor(door).filter((name) => !used.has(name))).toEqual([]);
-  });
-
-  test("bring no code of the server into browsers", () => {
-    const entries = outer.map(({ path }) => path).filter((path) => IN_BROWSER.test(path));
+  test("keep the server's code out of browsers", () => {
+    const entries = sources.map(({ path }) => path).filter((path) => IN_BROWSER.test(path));
     const loaded = reachedFrom(entries, "loads");
     expect(loaded.filter((path) => !IN_BROWSER.test(path) && !path.startsWith("src/util/"))).toEqual(
       FOR_BROWSERS,

@@ -23,7 +23,6 @@ export async function buildPackage(folder: string): Promise<void> {
 /** Does the steps of the build that follow {@linkcode compile}. */
 export async function finishPackage(folder: string): Promise<void> {
   await Bun.$`${process.execPath} tools/strip_script_comments.ts ${folder}`.cwd(ROOT);
-  await Bun.$`${process.execPath} tools/resolve_doors.ts ${folder}`.cwd(ROOT);
   await Bun.$`${process.execPath} tools/dashboard/write_assets.ts ${folder}`.cwd(ROOT);
   copyFileSync(join(ROOT, "package.json"), join(folder, "package.json"));
   symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"));

@@ -106,27 +106,6 @@ export function reachedFrom(paths: readonly string[], through: "imports" | "load
   return [...reached].sort();
 }
 
-/** Returns the names that a file imports from another one, or exports again. */
-export function namesFrom(source: Source, path: string): string[] {
-  return namedIn(source).flatMap(({ from, name }) => (from === path ? name : []));
-}
-
-/** Returns the names that a barrel exports. */
-export function namesOfDoor(path: string): string[] {
-  return namedIn(byPath.get(path) as Source).map(({ alias }) => alias);
-}
-
-function namedIn(source: Source): { from: string; name: string; alias: string }[] {
-  const statements = source.text.matchAll(/^(?:import|export)(?: type)? \{([^}]*)\} from "([^"]+)"/gm);
-  return [...statements].flatMap(([, list = "", specifier = ""]) =>
-    [...list.matchAll(/(?:type )?(\w+)(?: as (\w+))?/g)].map(([, name = "", alias = name]) => ({
-      from: target(source, specifier),
-      name,
-      alias,
-    })),
-  );
-}
-
 /** Returns the circles among files or folders, given what each of them imports. */
 export function circlesIn(imports: ReadonlyMap<string, readonly string[]>): string[] {
   /** The paths whose imports were all followed. */

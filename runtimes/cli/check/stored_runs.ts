@@ -5,10 +5,11 @@
  */
 
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
-import { type StoredQueue, type StoredRun, storedRuns } from "../../../src/internal.ts";
-import type { SavedJournal, WorkerDefinition } from "../../../src/mod.ts";
 import { idToSegment } from "../../../src/util/id_paths.ts";
+import type { SavedJournal } from "../../../src/workflow/check.ts";
+import { type StoredQueue, type StoredRun, storedRuns } from "../../../src/workflow/check_queues.ts";
 import type { Io } from "../io.ts";
 import { allQueues, openQueue } from "../queues.ts";
 import { type Api, ApiError, request } from "../store/api.ts";

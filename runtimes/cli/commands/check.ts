@@ -4,9 +4,14 @@
  * @module
  */
 
-import { type CheckReport, checkQueues, type Misfits, type StoredQueue } from "../../../src/internal.ts";
-import type { WorkerDefinition } from "../../../src/mod.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
+import {
+  type CheckReport,
+  checkQueues,
+  type Misfits,
+  type StoredQueue,
+} from "../../../src/workflow/check_queues.ts";
 import { CHECKING } from "../../app/previews.ts";
 import { announceBroker } from "../broker_notice.ts";
 import { provideCloudflareModule } from "../check/cloudflare_modules.ts";

@@ -4,8 +4,9 @@
  * @module
  */
 
-import { CHECK_NAMES, doctor, FINDING_STATUSES, ok } from "../../../src/internal.ts";
-import type { Finding } from "../../../src/mod.ts";
+import type { Finding } from "../../../src/diagnostics.ts";
+import { FINDING_STATUSES, ok } from "../../../src/diagnostics.ts";
+import { CHECK_NAMES, doctor } from "../../../src/producer/doctor/doctor.ts";
 import { describeBroker } from "../../broker_spec.ts";
 import { type Context, defineCommand, FAILED } from "../command.ts";
 import { UsageError } from "../flags.ts";

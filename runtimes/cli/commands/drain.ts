@@ -4,10 +4,12 @@
  * @module
  */
 import type { Broker } from "../../../src/broker.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
-import { outcomesOf } from "../../../src/internal.ts";
-import { type DrainReport, drain, type EventListener, type WorkerDefinition } from "../../../src/mod.ts";
 import { counted } from "../../../src/util/counted.ts";
+import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
+import { outcomesOf } from "../../../src/worker/drain/report_words.ts";
+import type { EventListener } from "../../../src/worker/events.ts";
 import { announceBroker } from "../broker_notice.ts";
 import {
   BROKER_FLAG,

@@ -6,19 +6,16 @@
 
 import * as v from "valibot";
 import { isJobId, type Priority } from "../../../src/broker.ts";
-import { ingestLines } from "../../../src/http/mod.ts";
-import {
-  faultOf,
-  hasPlainHandler,
-  ID,
-  JOB_OPTIONS,
-  lineId,
-  Producer,
-  SPLIT_VALUE,
-  sendSkippingInvalid,
-  withoutSchema,
-} from "../../../src/internal.ts";
-import { type EnqueueOptions, type QueueDefinition, storedId } from "../../../src/mod.ts";
+import { faultOf, withoutSchema } from "../../../src/define/body.ts";
+import type { EnqueueOptions } from "../../../src/define/enqueue_options.ts";
+import { hasPlainHandler } from "../../../src/define/handler_kinds.ts";
+import type { QueueDefinition } from "../../../src/define/queue.ts";
+import { ID, JOB_OPTIONS } from "../../../src/job/enqueue/new_jobs.ts";
+import { storedId } from "../../../src/names.ts";
+import { ingestLines, lineId } from "../../../src/producer/ndjson.ts";
+import { Producer } from "../../../src/producer/producer.ts";
+import { sendSkippingInvalid } from "../../../src/producer/skip_invalid.ts";
+import { SPLIT_VALUE } from "../../../src/producer/split_values.ts";
 import { counted } from "../../../src/util/counted.ts";
 import type { BrokerSpec } from "../../broker_spec.ts";
 import { announceBroker } from "../broker_notice.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { GROUP_COUNTS } from "../../../src/broker.ts";
-import type { GroupDetails } from "../../../src/mod.ts";
+import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
 import { FAILED_HELP } from "../command.ts";
 import { CommandError } from "../flags.ts";
 import { ONE_ID } from "../one_job.ts";

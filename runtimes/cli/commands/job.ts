@@ -4,9 +4,11 @@
  * @module
  */
 
+import { describeNotUndone } from "../../../src/define/failed_job.ts";
 import type { JobFailure } from "../../../src/errors.ts";
-import { describeNotUndone, EXPIRES_HEADER } from "../../../src/internal.ts";
-import { type JobDetails, statusOf } from "../../../src/mod.ts";
+import { EXPIRES_HEADER } from "../../../src/job/enqueue/new_jobs.ts";
+import { statusOf } from "../../../src/job/status.ts";
+import type { JobDetails } from "../../../src/producer/single_jobs.ts";
 import { shownDuration } from "../duration.ts";
 import { CommandError } from "../flags.ts";
 import { journalLines } from "../journal.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ID } from "../../../src/internal.ts";
+import { ID } from "../../../src/job/enqueue/new_jobs.ts";
 import { checkFlag, UsageError } from "../flags.ts";
 import { limitedKeyLine, limitsOf } from "../limits.ts";
 import { printable } from "../printable.ts";

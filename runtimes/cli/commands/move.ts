@@ -6,16 +6,13 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { type Broker, type BrokerQueue, supports } from "../../../src/broker.ts";
+import { type QueueDefinition, queue as queueNamed } from "../../../src/define/queue.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../../src/errors.ts";
-import {
-  assertRunsCanMove,
-  type MoveResult,
-  type MovingQueue,
-  moveQueues,
-  type ReportingHost,
-  SameBrokerError,
-} from "../../../src/internal.ts";
-import { type QueueDefinition, queue as queueNamed } from "../../../src/mod.ts";
+import type { MovingQueue } from "../../../src/job/groups/moving.ts";
+import { moveQueues, type ReportingHost } from "../../../src/move/all_queues.ts";
+import type { MoveResult } from "../../../src/move/queue.ts";
+import { assertRunsCanMove } from "../../../src/move/runs.ts";
+import { SameBrokerError } from "../../../src/move/same_broker.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";

@@ -1,5 +1,5 @@
 import { NotSupportedError } from "../../../src/errors.ts";
-import { ID } from "../../../src/internal.ts";
+import { ID } from "../../../src/job/enqueue/new_jobs.ts";
 import { exactDuration } from "../duration.ts";
 import { checkFlag, UsageError } from "../flags.ts";
 import { limitedKeyLine } from "../limits.ts";

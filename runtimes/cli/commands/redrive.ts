@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAX_REDRIVEN, type RefusedRun } from "../../../src/internal.ts";
+import { MAX_REDRIVEN, type RefusedRun } from "../../../src/producer/redrive.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";

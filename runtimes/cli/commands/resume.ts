@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { ID } from "../../../src/internal.ts";
+import { ID } from "../../../src/job/enqueue/new_jobs.ts";
 import { checkFlag, UsageError } from "../flags.ts";
 import { ONE_ID } from "../one_job.ts";
 import { defineQueueCommand } from "../queue_command.ts";

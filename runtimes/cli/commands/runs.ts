@@ -4,8 +4,9 @@
  * @module
  */
 
-import { ACTS_ON, CURSOR } from "../../../src/internal.ts";
-import type { BulkAction, RunFilter } from "../../../src/mod.ts";
+import type { BulkAction, RunFilter } from "../../../src/job/list/types.ts";
+import { ACTS_ON } from "../../../src/job/list/types.ts";
+import { CURSOR } from "../../../src/workflow/list/list.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
 import { checkFlag, type Flags, type FlagValues, UsageError } from "../flags.ts";
 import { shellWord, shownMoment } from "../printable.ts";

@@ -1,4 +1,4 @@
-import type { ScheduleDetails } from "../../../src/internal.ts";
+import type { ScheduleDetails } from "../../../src/schedules/details.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
 import { type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { QueueSizes } from "../../../src/broker.ts";
-import { MAX_RUNS, type TroubledRuns } from "../../../src/internal.ts";
+import { MAX_RUNS, type TroubledRuns } from "../../../src/producer/problems.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
 import { shownDuration } from "../duration.ts";
 import type { Io } from "../io.ts";

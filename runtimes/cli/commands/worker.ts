@@ -5,12 +5,14 @@
  */
 
 import type { Broker } from "../../../src/broker.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../../../src/errors.ts";
-import { assertReadToken } from "../../../src/http/internal.ts";
-import { assertToken, createApp } from "../../../src/http/mod.ts";
-import { launchWorker } from "../../../src/internal.ts";
-import type { LogSink, RunningWorker, WorkerDefinition } from "../../../src/mod.ts";
+import { createApp } from "../../../src/http/app.ts";
+import { assertReadToken, assertToken } from "../../../src/http/auth.ts";
+import type { LogSink } from "../../../src/log.ts";
 import { brokerBackoffMs } from "../../../src/util/async.ts";
+import type { RunningWorker } from "../../../src/worker/worker.ts";
+import { launchWorker } from "../../../src/worker/worker.ts";
 import { type Address, type FetchHandler, type HttpServer, isLoopback, parseAddress } from "../../address.ts";
 import { describeBroker } from "../../broker_spec.ts";
 import {

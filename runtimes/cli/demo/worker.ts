@@ -4,8 +4,8 @@
  * @module
  */
 import process from "node:process";
-import { resolveWorker } from "../../../src/internal.ts";
-import { queue } from "../../../src/mod.ts";
+import { queue } from "../../../src/define/queue.ts";
+import { resolveWorker } from "../../../src/define/worker.ts";
 
 const photos = queue("photos");
 const emails = queue<{ to: string }>("emails");

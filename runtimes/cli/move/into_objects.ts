@@ -8,13 +8,9 @@
  */
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { type BrokerQueue, MEMBER_HEADER, type NewGroup, type NewJob } from "../../../src/broker.ts";
-import {
-  byteLength,
-  fromSavedFollowUp,
-  readMembership,
-  withHeader,
-  writeMembership,
-} from "../../../src/internal.ts";
+import { byteLength } from "../../../src/define/body.ts";
+import { readMembership, withHeader, writeMembership } from "../../../src/job/groups/headers.ts";
+import { fromSavedFollowUp } from "../../../src/job/saved.ts";
 import { CommandError } from "../flags.ts";
 
 /** Returns the queue of an object as the target of a move. */

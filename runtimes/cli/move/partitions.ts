@@ -4,7 +4,7 @@
  * @module
  */
 import type { Broker } from "../../../src/broker.ts";
-import { type Membership, membershipOf, replaceMembership } from "../../../src/internal.ts";
+import { type Membership, membershipOf, replaceMembership } from "../../../src/partitions/membership.ts";
 import { CommandError } from "../flags.ts";
 import { WorkerBroker } from "./worker_broker.ts";
 

@@ -4,8 +4,8 @@
  * @module
  */
 import { OBJECT_BROKER } from "../../../adapters/sqlite/durable_object_driver.ts";
-import type { MoveOffer } from "../../../src/http/internal.ts";
-import { isToken } from "../../../src/http/mod.ts";
+import { isToken } from "../../../src/http/auth.ts";
+import type { MoveOffer } from "../../../src/http/move.ts";
 import type { Context } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
 import { PartitionNeeded } from "../partitions/choice.ts";

@@ -5,7 +5,8 @@
  */
 
 import type { Broker } from "../../../src/broker.ts";
-import { type Admit, admission, type PartitionList } from "../../../src/internal.ts";
+import { type Admit, admission } from "../../../src/partitions/admission.ts";
+import type { PartitionList } from "../../../src/partitions/list.ts";
 import { objectPrefix, type Partitions, variablesIn } from "../../app/partition_options.ts";
 import { type BrokerSpec, chooseBroker, UnusableBroker } from "../../broker_spec.ts";
 import { connectBroker } from "../../brokers.ts";

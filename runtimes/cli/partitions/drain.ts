@@ -4,8 +4,14 @@
  * @module
  */
 
-import { type DrainFunction, definitionIn, drainPartitions, joinedReports } from "../../../src/internal.ts";
-import type { DrainDeps, DrainReport, WorkerDefinition } from "../../../src/mod.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { definitionIn } from "../../../src/partitions/definition.ts";
+import {
+  type DrainFunction,
+  drainPartitions,
+  joined as joinedReports,
+} from "../../../src/partitions/drains.ts";
+import type { DrainDeps, DrainReport } from "../../../src/worker/drain/drain.ts";
 import type { Context } from "../command.ts";
 import type { EventLog } from "../event_log.ts";
 import { checkSources } from "../queues.ts";

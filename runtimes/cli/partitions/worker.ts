@@ -5,9 +5,11 @@
  */
 
 import type { Broker } from "../../../src/broker.ts";
-import { partitionsApp } from "../../../src/http/internal.ts";
-import { definitionIn, launchWorker, logIn, startWorkers, type WorkersDeps } from "../../../src/internal.ts";
-import type { RunningWorker } from "../../../src/mod.ts";
+import { partitionsApp } from "../../../src/http/partitions.ts";
+import { definitionIn, logIn } from "../../../src/partitions/definition.ts";
+import { startWorkers, type WorkersDeps } from "../../../src/partitions/workers.ts";
+import type { RunningWorker } from "../../../src/worker/worker.ts";
+import { launchWorker } from "../../../src/worker/worker.ts";
 import type { FetchHandler } from "../../address.ts";
 import { describeBroker } from "../../broker_spec.ts";
 import type { EventLog } from "../event_log.ts";

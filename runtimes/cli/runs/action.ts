@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { ACTS_ON, endsKey, isStop, withPage } from "../../../src/internal.ts";
-import type { BulkAction, BulkPage, BulkResult, RunFilter } from "../../../src/mod.ts";
+
+import type { BulkAction, BulkPage, BulkResult, RunFilter } from "../../../src/job/list/types.ts";
+import { ACTS_ON, endsKey, isStop, withPage } from "../../../src/job/list/types.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED } from "../command.ts";
 import { printable, printableJson } from "../printable.ts";

@@ -4,9 +4,10 @@
  * @module
  */
 
-import { FILTER, STATUSES } from "../../../src/internal.ts";
-import type { RunFilter } from "../../../src/mod.ts";
+import type { RunFilter } from "../../../src/job/list/types.ts";
+import { STATUSES } from "../../../src/job/status.ts";
 import { parseDuration } from "../../../src/util/parse_duration.ts";
+import { FILTER } from "../../../src/workflow/list/list.ts";
 import { checkFlag, type Flags, type FlagValues, UsageError } from "../flags.ts";
 import { shortened } from "../printable.ts";
 

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { FAILING, groupFailures } from "../../../src/internal.ts";
-import type { ListedRun, RunFilter, RunPage } from "../../../src/mod.ts";
+
+import type { ListedRun, RunFilter, RunPage } from "../../../src/job/list/types.ts";
+import { FAILING, groupFailures } from "../../../src/job/list/types.ts";
 import type { Io } from "../io.ts";
 import { printable, printableJson, shellWord, shortened, shownMoment } from "../printable.ts";
 import type { ManagedRuns } from "../store/store.ts";

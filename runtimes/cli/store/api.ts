@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isToken } from "../../../src/http/mod.ts";
+import { isToken } from "../../../src/http/auth.ts";
 import type { Platform } from "../../../src/platform.ts";
 import type { Context } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";

@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import type { Enqueued } from "../../../src/broker.ts";
 import { EnqueueError, InvalidBodyError } from "../../../src/errors.ts";
-import type { Producer } from "../../../src/internal.ts";
+import type { Producer } from "../../../src/producer/producer.ts";
 import { CommandError } from "../flags.ts";
 import { type Api, ApiError, request } from "./api.ts";
 

@@ -3,12 +3,18 @@
  *
  * @module
  */
+
+import type { LimitedKey } from "../../../src/broker.ts";
 import { ResultTimeoutError } from "../../../src/errors.ts";
-import type { QueueReport } from "../../../src/http/internal.ts";
-import { type ChangedJob, GROUPS_PER_PAGE, type Redriven } from "../../../src/internal.ts";
-import type { BulkPage, GroupDetails, LimitedKey, RunPage, SavedJournal } from "../../../src/mod.ts";
+import type { QueueReport } from "../../../src/http/queues.ts";
+import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
+import { GROUPS_PER_PAGE } from "../../../src/job/groups/lookup.ts";
+import type { BulkPage, RunPage } from "../../../src/job/list/types.ts";
+import type { Redriven } from "../../../src/producer/redrive.ts";
 import { idToSegment } from "../../../src/util/id_paths.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
+import type { SavedJournal } from "../../../src/workflow/check.ts";
+import type { ChangedJob } from "../../../src/workflow/control.ts";
 import { CommandError } from "../flags.ts";
 import { type Api, ApiError, request } from "./api.ts";
 import type { ManagedQueue, ManagedRuns, QueueSchedules, ShownJob, Store } from "./store.ts";

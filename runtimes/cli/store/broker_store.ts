@@ -5,47 +5,38 @@
  */
 
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
+import type { QueueDefinition } from "../../../src/define/queue.ts";
+import { shownResult } from "../../../src/define/shown_value.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
+import type { ControlTarget } from "../../../src/job/control_target.ts";
+import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../../src/job/groups/lookup.ts";
+import { limitedKeys, limitKey } from "../../../src/job/key_limits.ts";
+import { endsKey } from "../../../src/job/list/types.ts";
+import { offered } from "../../../src/job/offered.ts";
+import { pausedKeys, pauseKey, resumeKey } from "../../../src/job/paused_keys/changes.ts";
+import { current } from "../../../src/job/waits/wait_for_end.ts";
+import { storedId } from "../../../src/names.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { actOnPage } from "../../../src/producer/bulk.ts";
+import { peekJobs } from "../../../src/producer/peek.ts";
+import { troubledRuns } from "../../../src/producer/problems.ts";
+import { Producer } from "../../../src/producer/producer.ts";
+import { clearQueue, pauseQueue } from "../../../src/producer/queue_control.ts";
+import { redriveByIds, redriveOldest } from "../../../src/producer/redrive.ts";
+import { assertTakesMessages, cancelOrRefuse } from "../../../src/producer/refusals.ts";
+import { listedJob, shownJob, shownWithBody } from "../../../src/producer/shown_job.ts";
+import { SingleJobs } from "../../../src/producer/single_jobs.ts";
+import { scheduleEditor } from "../../../src/schedules/editor.ts";
 import {
-  actOnPage,
-  allGroups,
-  assertTakesMessages,
-  type ControlTarget,
-  cancelGroup,
-  cancelOrRefuse,
-  clearQueue,
-  current,
   deleteJob,
-  endsKey,
-  findGroup,
-  groupDetailsOf,
-  limitedKeys,
-  limitKey,
-  listedJob,
-  listRuns,
-  offered,
-  Producer,
-  pausedKeys,
-  pauseKey,
-  pauseQueue,
   pauseRun,
-  peekJobs,
-  redriveByIds,
-  redriveOldest,
   restartRun,
-  resumeKey,
   resumeRun,
   runJobNow,
-  SingleJobs,
-  scheduleEditor,
-  shownJob,
-  shownResult,
-  shownWithBody,
   signalJob,
-  troubledRuns,
-} from "../../../src/internal.ts";
-import { type QueueDefinition, storedId, type WorkerDefinition } from "../../../src/mod.ts";
-import type { Platform } from "../../../src/platform.ts";
+} from "../../../src/workflow/control.ts";
+import { listRuns } from "../../../src/workflow/list/list.ts";
 import type { BrokerSpec } from "../../broker_spec.ts";
 import type { Context } from "../command.ts";
 import { allQueues, assertThere, defineQueue, openQueue, refuseAbsent } from "../queues.ts";

@@ -5,25 +5,27 @@
  * @module
  */
 
-import type { ClearedState, JobState, PeekOptions, QueueSizes } from "../../../src/broker.ts";
-import type { QueueReport } from "../../../src/http/internal.ts";
-import type { ChangedJob, ListedJob, Redriven, ScheduleDetails } from "../../../src/internal.ts";
 import type {
-  BulkAction,
-  BulkPage,
-  GroupDetails,
-  JobDetails,
+  ClearedState,
+  JobState,
   KeyLimit,
   LimitedKey,
-  PausedKey,
-  RunFilter,
-  RunPage,
-  RunStatus,
-  SavedJournal,
-  SendOptions,
-  SendResult,
-  Signalled,
-} from "../../../src/mod.ts";
+  PeekOptions,
+  QueueSizes,
+} from "../../../src/broker.ts";
+import type { QueueReport } from "../../../src/http/queues.ts";
+import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
+import type { BulkAction, BulkPage, RunFilter, RunPage } from "../../../src/job/list/types.ts";
+import type { PausedKey } from "../../../src/job/paused_keys/changes.ts";
+import type { Signalled } from "../../../src/job/waits/signal.ts";
+import type { Redriven } from "../../../src/producer/redrive.ts";
+import type { ListedJob } from "../../../src/producer/shown_job.ts";
+import type { JobDetails } from "../../../src/producer/single_jobs.ts";
+import type { ScheduleDetails } from "../../../src/schedules/details.ts";
+import type { SavedJournal } from "../../../src/workflow/check.ts";
+import type { ChangedJob } from "../../../src/workflow/control.ts";
+import type { RunStatus } from "../../../src/workflow/journal/details.ts";
+import type { SendOptions, SendResult } from "../../../src/workflow/sending.ts";
 
 /** The queues that the command line names, or all queues if it names none. */
 export interface Store {

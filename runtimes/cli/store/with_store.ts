@@ -4,8 +4,8 @@
  * @module
  */
 
-import { definitionIn } from "../../../src/internal.ts";
-import type { WorkerDefinition } from "../../../src/mod.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { definitionIn } from "../../../src/partitions/definition.ts";
 import { announceBroker } from "../broker_notice.ts";
 import type { Context } from "../command.ts";
 import { chosenPartitions } from "../partitions/brokers.ts";

@@ -5,18 +5,19 @@
  */
 
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
+import type { QueueDefinition } from "../../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
-import type { QueueReport } from "../../../src/http/internal.ts";
+import type { QueueReport } from "../../../src/http/queues.ts";
+import { offered } from "../../../src/job/offered.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { troubledRuns } from "../../../src/producer/problems.ts";
 import {
   activityOf,
-  offered,
   type QueueReading,
   readQueue,
   suspicionsOf,
-  troubledRuns,
-} from "../../../src/internal.ts";
-import type { QueueDefinition, WorkerDefinition } from "../../../src/mod.ts";
-import type { Platform } from "../../../src/platform.ts";
+} from "../../../src/worker/history/activity.ts";
 import type { Io } from "../io.ts";
 import { allQueues, openQueue } from "../queues.ts";
 

@@ -6,9 +6,9 @@
  */
 
 import type { QueueSizes } from "../../../src/broker.ts";
-import type { QueueReport } from "../../../src/http/internal.ts";
-import type { QueueActivity } from "../../../src/internal.ts";
-import type { QueueStats } from "../../../src/mod.ts";
+import type { QueueReport } from "../../../src/http/queues.ts";
+import type { QueueStats } from "../../../src/worker/events.ts";
+import type { QueueActivity } from "../../../src/worker/history/activity.ts";
 
 /** Changes are averages over this time, in milliseconds. Shorter ones would flicker. */
 const COMPARED_MS = 10_000;

@@ -6,30 +6,21 @@
  */
 
 import type { Enqueued, JobState } from "../../broker.ts";
+import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../../define/enqueue_options.ts";
 import { jsonOf, MAX_REPEATED_IN_BODY } from "../../define/json.ts";
 import { checkJsonBody } from "../../define/json_losses.ts";
+import type { Exact, JobResult, Returning } from "../../define/result_type.ts";
+import type { SignalName } from "../../define/wait_options.ts";
 import type { JobFailure } from "../../errors.ts";
-import type {
-  EnqueueOptions,
-  Exact,
-  GroupDetails,
-  JobDetails,
-  JobResult,
-  JobToEnqueue,
-  ListGroupsOptions,
-  QueueRef,
-  RestartOptions,
-  ResultOptions,
-  Returning,
-  RunStatus,
-  SavedJournal,
-  SendOptions,
-  SendResult,
-  Signalled,
-  SignalName,
-} from "../../mod.ts";
+import type { GroupDetails, ListGroupsOptions } from "../../job/groups/lookup.ts";
+import type { Signalled } from "../../job/waits/signal.ts";
+import type { JobDetails, ResultOptions } from "../../producer/single_jobs.ts";
 import { idToSegment } from "../../util/id_paths.ts";
 import { parseDuration } from "../../util/parse_duration.ts";
+import type { SavedJournal } from "../../workflow/check.ts";
+import type { RestartOptions } from "../../workflow/control.ts";
+import type { RunStatus } from "../../workflow/journal/details.ts";
+import type { SendOptions, SendResult } from "../../workflow/sending.ts";
 import { type QueueClient, queueClient } from "./queue_client.ts";
 
 export type { QueueClient };

@@ -4,21 +4,15 @@
  * @module
  */
 
-import type { ListedJob, Redriven } from "../../internal.ts";
-import type {
-  BulkAction,
-  BulkOptions,
-  BulkPage,
-  BulkResult,
-  ClearOptions,
-  JobPage,
-  PeekQuery,
-  QueueCounts,
-  QueueRef,
-  RedriveOptions,
-  RunQuery,
-} from "../../mod.ts";
-import type { Schedule, ScheduleDetails } from "../../schedules/mod.ts";
+import type { QueueRef } from "../../define/enqueue_options.ts";
+import type { BulkAction, BulkPage, BulkResult } from "../../job/list/types.ts";
+import type { ClearOptions, QueueCounts, RedriveOptions } from "../../producer/queue_control.ts";
+import type { Redriven } from "../../producer/redrive.ts";
+import type { BulkOptions, RunQuery } from "../../producer/run_queries.ts";
+import type { ListedJob } from "../../producer/shown_job.ts";
+import type { JobPage, PeekQuery } from "../../producer/whole_queues.ts";
+import type { Schedule } from "../../schedules/declare.ts";
+import type { ScheduleDetails } from "../../schedules/details.ts";
 import type { Duration } from "../../util/duration.ts";
 import { idToSegment } from "../../util/id_paths.ts";
 

@@ -4,8 +4,8 @@
  * @module
  */
 import type { FinishReason, LanguageModelUsage, ModelMessage, ToolSet } from "ai";
+import type { Step } from "../../define/run.ts";
 import { StepError } from "../../errors.ts";
-import type { Step } from "../../mod.ts";
 import { type ModelPart, notify, type RecordedStep, type Recording, replay, report } from "./callbacks.ts";
 import { withoutOpenCalls } from "./history.ts";
 import { ModelCall, type ModelReply } from "./model_call.ts";

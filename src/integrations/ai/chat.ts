@@ -4,8 +4,8 @@
  * @module
  */
 import type { ModelMessage, ToolSet } from "ai";
+import type { Run } from "../../define/run.ts";
 import { StepError } from "../../errors.ts";
-import type { Run } from "../../mod.ts";
 import { invalid, validateValue, whole } from "../../util/validate.ts";
 import { Answer } from "./answer.ts";
 import { type HistoryTurn, lengthOfTurns, shrunk, trimmed, withoutOpenCalls } from "./history.ts";

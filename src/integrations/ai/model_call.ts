@@ -12,9 +12,9 @@ import {
   toUIMessageChunk,
   type UIMessageChunk,
 } from "ai";
+import type { Run } from "../../define/run.ts";
 import { describeThrown, NotSupportedError, PermanentError } from "../../errors.ts";
-import { isPermanent } from "../../internal.ts";
-import type { Run } from "../../mod.ts";
+import { isPermanent } from "../../job/running/permanent_errors.ts";
 import {
   callbacksOfCall,
   type ModelPart,

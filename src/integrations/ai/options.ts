@@ -4,7 +4,7 @@
  * @module
  */
 import type { streamText, ToolSet } from "ai";
-import type { RunStepOptions } from "../../mod.ts";
+import type { RunStepOptions } from "../../define/run.ts";
 import { invalid, validateValue, whole } from "../../util/validate.ts";
 
 /** The options of `streamText` that work in a run. All others are refused, also those of a newer SDK. */

@@ -6,10 +6,15 @@
 
 import * as v from "valibot";
 import { isJobId } from "../../broker.ts";
+import { readBody } from "../../define/body.ts";
+import type { QueueRef } from "../../define/enqueue_options.ts";
 import { InvalidOptionError, isEddyError } from "../../errors.ts";
-import { Refusal, readLimited } from "../../http/internal.ts";
-import { MAX_SIGNAL_LENGTH, type Producer, readBody } from "../../internal.ts";
-import { type QueueRef, type SendOptions, type StreamTokenOptions, storedId } from "../../mod.ts";
+import { Refusal, readLimited } from "../../http/request.ts";
+import type { StreamTokenOptions } from "../../job/streams/token.ts";
+import { MAX_SIGNAL_LENGTH } from "../../job/waits/signal.ts";
+import { storedId } from "../../names.ts";
+import type { Producer } from "../../producer/producer.ts";
+import type { SendOptions } from "../../workflow/sending.ts";
 import type { Post, Sent, UserMessage } from "./protocol.ts";
 
 const ID = v.pipe(v.string(), v.nonEmpty(), v.maxLength(200));

@@ -12,9 +12,10 @@ import {
   type ToolResultPart,
   type UIMessageChunk,
 } from "ai";
+import { jsonOf } from "../../define/json.ts";
+import type { Step } from "../../define/run.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError } from "../../errors.ts";
-import { jsonOf, MAX_OUTPUT, storedForm } from "../../internal.ts";
-import type { Step } from "../../mod.ts";
+import { MAX_OUTPUT, storedForm } from "../../job/streams/chunks.ts";
 import type { SdkOptions } from "./options.ts";
 
 export interface ToolCall {

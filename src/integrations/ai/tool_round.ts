@@ -4,8 +4,8 @@
  * @module
  */
 import { type ModelMessage, type ToolResultPart, toUIMessageChunk } from "ai";
+import type { Run, Step } from "../../define/run.ts";
 import { PermanentError, StepError } from "../../errors.ts";
-import type { Run, Step } from "../../mod.ts";
 import type { ModelPart } from "./callbacks.ts";
 import type { AnswerSettings } from "./options.ts";
 import type { Approval, ChatChunk, Sent } from "./protocol.ts";

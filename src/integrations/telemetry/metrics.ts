@@ -5,7 +5,8 @@
  * @module
  */
 import { type Attributes, metrics } from "@opentelemetry/api";
-import type { EddyEvent, QueueStats, RunningWorker } from "../../mod.ts";
+import type { EddyEvent, QueueStats } from "../../worker/events.ts";
+import type { RunningWorker } from "../../worker/worker.ts";
 
 /** The bounds that the conventions recommend for times, in seconds, and some for long jobs. */
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10, 60, 600, 3600];

@@ -22,19 +22,13 @@ import {
   SpanStatusCode,
   trace,
 } from "@opentelemetry/api";
-import { isHeaderName, isHeaderValue } from "../../broker.ts";
-import { type StepWrapper, wrapSteps } from "../../internal.ts";
-import {
-  type Around,
-  type Enqueued,
-  type GroupOptions,
-  type Job,
-  type JobToEnqueue,
-  Producer,
-  type QueueRef,
-  type RawBody,
-} from "../../mod.ts";
+import { type Enqueued, isHeaderName, isHeaderValue, type RawBody } from "../../broker.ts";
+import { Producer } from "../../compat/producer.ts";
+import type { GroupOptions, JobToEnqueue, QueueRef } from "../../define/enqueue_options.ts";
+import type { Job } from "../../define/job.ts";
+import type { Around } from "../../define/options.ts";
 import { asError } from "../../util/async.ts";
+import { type StepWrapper, wrapSteps } from "../../workflow/step_wrappers.ts";
 
 export { measureWorker } from "./metrics.ts";
 

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import type { Capability, ClearedState, JobState } from "../../../broker.ts";
-import type { Redriven } from "../../../internal.ts";
+import type { Redriven } from "../../../producer/redrive.ts";
 import { type ApiError, call, type Job, type Queue, type QueueRules, queuePath } from "./api.ts";
 import { clock, count, counted, visible } from "./format.ts";
 import { act, ask, type Question } from "./parts/dialog.tsx";

@@ -6,10 +6,12 @@
 
 import { useEffect, useReducer, useState } from "preact/hooks";
 import type { QueueRules, QueueSizes } from "../../../broker.ts";
-import type { QueueActivity } from "../../../internal.ts";
-import type { DrainReport, JobDetails, QueueStats } from "../../../mod.ts";
+import type { JobDetails } from "../../../producer/single_jobs.ts";
 import { idToSegment } from "../../../util/id_paths.ts";
+import type { DrainReport } from "../../../worker/drain/drain.ts";
 import { joinDrains, type PastDrain } from "../../../worker/drain/past_drains.ts";
+import type { QueueStats } from "../../../worker/events.ts";
+import type { QueueActivity } from "../../../worker/history/activity.ts";
 import { afterPause } from "./attention.ts";
 
 /** One queue of `GET /v1/queues`. */

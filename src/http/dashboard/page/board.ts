@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { QueueStats } from "../../../mod.ts";
+import type { QueueStats } from "../../../worker/events.ts";
 import type { History, Queue, QueueHistory } from "./api.ts";
 import { count, counted, duration, waiting } from "./format.ts";
 

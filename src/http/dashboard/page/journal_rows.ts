@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { CallDetails, LogLine, RunDetails } from "../../../mod.ts";
 import type { Span, TimeAxis } from "../../../util/time_axis.ts";
+import type { CallDetails, LogLine, RunDetails } from "../../../workflow/journal/details.ts";
 
 export interface CallRow extends Span {
   readonly name: string;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ListedRun, RunFilter, RunPage } from "../../../mod.ts";
+import type { ListedRun, RunFilter, RunPage } from "../../../job/list/types.ts";
 import { call } from "./api.ts";
 import { linkTo, queryOf } from "./route.ts";
 

@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
-import type { ListedJob } from "../../../../internal.ts";
+import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { searchFor } from "../../../../util/search.ts";
 import { call, type Queue, queuePath, usePolled } from "../api.ts";
 import { count, counted, visible } from "../format.ts";

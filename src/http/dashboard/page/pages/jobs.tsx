@@ -6,9 +6,9 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
-import type { ListedJob } from "../../../../internal.ts";
 import { groupByError } from "../../../../job/error_groups.ts";
 import { statusOf } from "../../../../job/status.ts";
+import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { causeIn } from "../../../../root_cause.ts";
 import { useCanChange, useLacks } from "../access.ts";
 import { redrive, removeSome } from "../actions.tsx";

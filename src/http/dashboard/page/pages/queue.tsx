@@ -7,7 +7,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
-import type { ListedJob } from "../../../../internal.ts";
+import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { useCanChange, useLacks } from "../access.ts";
 import {
   changeFound,

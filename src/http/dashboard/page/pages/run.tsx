@@ -6,8 +6,8 @@
 import type { JSX } from "preact";
 import { useCallback } from "preact/hooks";
 import { describeNotUndone } from "../../../../define/failed_job.ts";
-import type { RunDetails } from "../../../../mod.ts";
 import { causeIn, withCause } from "../../../../root_cause.ts";
+import type { RunDetails } from "../../../../workflow/journal/details.ts";
 import { call, type Job, queuePath, usePolled } from "../api.ts";
 import { firstLine, visible, withoutName } from "../format.ts";
 import { failingCall, rowsOf } from "../journal_rows.ts";

@@ -6,8 +6,8 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { describeNotUndone } from "../../../../define/failed_job.ts";
+import type { ListedRun, RunFilter, RunPage } from "../../../../job/list/types.ts";
 import { type FAILING, groupFailures, hasEnded } from "../../../../job/list/types.ts";
-import type { ListedRun, RunFilter, RunPage } from "../../../../mod.ts";
 import { useCanChange } from "../access.ts";
 import { usePolled } from "../api.ts";
 import { clock, count, duration, firstLine, fromNow, isoTime, visible, withoutName } from "../format.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { ScheduleDetails } from "../../../../schedules/mod.ts";
+import type { ScheduleDetails } from "../../../../schedules/details.ts";
 import { useCanChange } from "../access.ts";
 import { changeSchedule, removeSchedule } from "../actions.tsx";
 import { queuePath, usePolled } from "../api.ts";

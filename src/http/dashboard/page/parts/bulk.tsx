@@ -5,8 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import type { BulkPage, ListedRun, RunFilter } from "../../../../job/list/types.ts";
 import { ACTS_ON, endsKey, isStop, refuses, withPage } from "../../../../job/list/types.ts";
-import type { BulkPage, ListedRun, RunFilter } from "../../../../mod.ts";
 import { call, refresh } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { replaceSearch } from "../route.ts";

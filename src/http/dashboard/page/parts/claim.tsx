@@ -4,7 +4,7 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { QueueStats } from "../../../../mod.ts";
+import type { QueueStats } from "../../../../worker/events.ts";
 import { counted, duration } from "../format.ts";
 
 /** A claim asks for about so much work for each free slot, in milliseconds. */

@@ -5,8 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { CallDetails } from "../../../../mod.ts";
 import { type Span, type TimeAxis, timeAxis } from "../../../../util/time_axis.ts";
+import type { CallDetails } from "../../../../workflow/journal/details.ts";
 import {
   capital,
   clock,

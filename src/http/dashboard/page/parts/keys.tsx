@@ -4,7 +4,8 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { LimitedKey, PausedKey } from "../../../../mod.ts";
+import type { LimitedKey } from "../../../../broker.ts";
+import type { PausedKey } from "../../../../job/paused_keys/changes.ts";
 import { queuePath, usePolled } from "../api.ts";
 import { clock, rulesText, visible } from "../format.ts";
 

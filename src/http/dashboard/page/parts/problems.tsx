@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { Problem, ProblemKind, Remedy } from "../../../../internal.ts";
+import type { Problem, ProblemKind, Remedy } from "../../../../producer/problems.ts";
 import type { QueueProblems } from "../../../problems.ts";
 import { type ApiError, call, queuePath, usePolled } from "../api.ts";
 import { type BoardQueue, concernsOf } from "../board.ts";

@@ -4,7 +4,8 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { JobDetails, RunDetails } from "../../../../mod.ts";
+import type { JobDetails } from "../../../../producer/single_jobs.ts";
+import type { RunDetails } from "../../../../workflow/journal/details.ts";
 import { runNow } from "../actions.tsx";
 import { call, queuePath } from "../api.ts";
 import { visible } from "../format.ts";

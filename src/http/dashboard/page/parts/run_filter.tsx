@@ -5,8 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import type { RunFilter } from "../../../../job/list/types.ts";
 import { STATUSES } from "../../../../job/status.ts";
-import type { RunFilter } from "../../../../mod.ts";
 import { isoTime } from "../format.ts";
 import { linkToRuns } from "../run_list.ts";
 

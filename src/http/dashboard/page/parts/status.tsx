@@ -4,7 +4,7 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { Status } from "../../../../mod.ts";
+import type { Status } from "../../../../job/status.ts";
 import { visible } from "../format.ts";
 import { linkToRuns } from "../run_list.ts";
 

@@ -6,7 +6,8 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { JobRef } from "../../../../broker.ts";
-import type { JobWait, Signalled } from "../../../../mod.ts";
+import type { JobWait } from "../../../../job/waits/details.ts";
+import type { Signalled } from "../../../../job/waits/signal.ts";
 import { useCanChange } from "../access.ts";
 import { call, queuePath } from "../api.ts";
 import { clock, count, firstLine, fromNow, visible } from "../format.ts";
