@@ -6,9 +6,9 @@
  */
 
 import type { CancelTimer, Platform, PlatformLimits } from "../src/platform.ts";
-import { asyncContext } from "./async_context.ts";
-import { registerBuffer } from "./buffer_class.ts";
-import { registerProxyCheck } from "./proxy_check.ts";
+import { asyncContext } from "./platform/shared/async_context.ts";
+import { registerBuffer } from "./platform/shared/buffer_class.ts";
+import { registerProxyCheck } from "./platform/shared/proxy_check.ts";
 
 /** Returns a generator of numbers in [0, 1). The algorithm is mulberry32. */
 export function seededRandom(seed: number): () => number {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { params, tell } from "../support/contender.ts";
 import { type FirstClaimParams, firstClaim } from "../support/first_claim.ts";
 

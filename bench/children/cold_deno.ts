@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { denoPlatform } from "../../runtimes/deno/platform.ts";
+import { denoPlatform } from "../../runtimes/platform/deno.ts";
 import { params, tell } from "../support/contender.ts";
 import { type FirstClaimParams, firstClaim } from "../support/first_claim.ts";
 

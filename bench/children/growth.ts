@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { defineWorker, drain, type HandlerOptions, type Job, Producer, queue } from "../../src/mod.ts";
 import { every, Schedules, schedules } from "../../src/schedules/mod.ts";
 import { type BrokerSpec, openBroker } from "../support/brokers.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { RedisBroker } from "../../adapters/redis/mod.ts";
-import { workersPlatform } from "../../runtimes/workers/platform.ts";
+import { workersPlatform } from "../../runtimes/platform/workers.ts";
 import type { InvocationContext } from "../../runtimes/workers/types.ts";
 import { defineWorker, drain, queue } from "../../src/mod.ts";
 import type { FirstClaimParams } from "./first_claim.ts";

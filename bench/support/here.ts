@@ -14,12 +14,12 @@ const scope = globalThis as {
 };
 
 /** TypeScript must not follow this import, because its types exist only on Deno. */
-const ON_DENO: string = "../../runtimes/deno/platform.ts";
+const ON_DENO: string = "../../runtimes/platform/deno.ts";
 
 /** Returns this runtime's platform. */
 export async function herePlatform(): Promise<Platform> {
-  if (scope.Bun !== undefined) return (await import("../../runtimes/bun/platform.ts")).bunPlatform();
-  if (scope.Deno === undefined) return (await import("../../runtimes/node/platform.ts")).nodePlatform();
+  if (scope.Bun !== undefined) return (await import("../../runtimes/platform/bun.ts")).bunPlatform();
+  if (scope.Deno === undefined) return (await import("../../runtimes/platform/node.ts")).nodePlatform();
   const { denoPlatform } = (await import(ON_DENO)) as { denoPlatform(): Platform };
   return denoPlatform();
 }

@@ -11,7 +11,7 @@ import type { Duration } from "../../src/util/duration.ts";
 import type { DrainDeps, DrainReport } from "../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import type { RunningWorker } from "../../src/worker/worker.ts";
-import type { QueueObjectStub } from "../workers/object_protocol.ts";
+import type { QueueObjectStub } from "../workers/objects/protocol.ts";
 import type { ObjectContext, ObjectInstance, ScheduledEvent } from "../workers/types.ts";
 import type { Variables } from "./options.ts";
 

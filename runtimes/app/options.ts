@@ -25,11 +25,11 @@ import {
   natsSpec,
   type ReadNats,
   UnusableBroker,
-} from "../broker_spec.ts";
-import { consoleLog } from "../console_log.ts";
-import { harmless } from "../workers/console_log.ts";
+} from "../brokers/spec.ts";
+import { consoleLog } from "../platform/shared/console_log.ts";
+import { harmless } from "../platform/workers/console_log.ts";
+import type { WorkersPlan } from "../platform/workers/limits.ts";
 import { type DefinitionSource, definitionOf } from "../workers/definition.ts";
-import type { WorkersPlan } from "../workers/limits.ts";
 import { withApp, withOptions } from "./app_definition.ts";
 import { AppHeaders, type HeadersOption } from "./app_headers.ts";
 import { type Partitions, partitionsOf, type Variables } from "./partition_options.ts";

@@ -11,7 +11,7 @@ import { type DrainFunction, drainPartitions } from "../../src/partitions/drains
 import type { PartitionList } from "../../src/partitions/list.ts";
 import { startWorkers } from "../../src/partitions/workers.ts";
 import type { BudgetOptions, DrainReport } from "../../src/worker/drain/drain.ts";
-import { consoleLog } from "../console_log.ts";
+import { consoleLog } from "../platform/shared/console_log.ts";
 import type { DrainOptions, Host, StartOptions } from "./host.ts";
 import type { Settings } from "./options.ts";
 import type { Partitions } from "./partition_options.ts";

@@ -4,13 +4,13 @@
  * @module
  */
 import { NotSupportedError } from "../../src/errors.ts";
-import { newAsyncContext } from "../async_context.ts";
+import { newAsyncContext } from "../platform/shared/async_context.ts";
 import type { Jobs } from "./app_jobs.ts";
 import { dashboardRoute } from "./dashboard_route.ts";
 import type { ObjectClass } from "./host.ts";
 import { jobsOn } from "./jobs.ts";
 import type { JobsOptions } from "./options.ts";
-import { processHost } from "./process_host.ts";
+import { processHost } from "./process/host.ts";
 
 /**
  * Creates your app's jobs. It connects when it is first used, so it can stand at the top of a module.

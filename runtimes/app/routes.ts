@@ -5,7 +5,7 @@
  */
 import { isEddyError } from "../../src/errors.ts";
 import { tokenMatcher } from "../../src/http/auth.ts";
-import { consoleLog } from "../console_log.ts";
+import { consoleLog } from "../platform/shared/console_log.ts";
 import type { RouteHandler } from "./host.ts";
 
 /** Returns an error in the format of the HTTP API. */

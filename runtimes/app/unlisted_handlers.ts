@@ -4,7 +4,7 @@
  * @module
  */
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { consoleLog } from "../console_log.ts";
+import { consoleLog } from "../platform/shared/console_log.ts";
 
 /** Returns a function that checks each queue once. A queue without a handler is meant for another worker. */
 export function unlistedHandlerCheck(worker: () => WorkerDefinition): (queue: { name: string }) => void {

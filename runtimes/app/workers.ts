@@ -7,7 +7,7 @@
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Jobs } from "./app_jobs.ts";
 import { brokerSpecWith, type JobsOptions } from "./options.ts";
-import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers_app.ts";
+import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers/app.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";

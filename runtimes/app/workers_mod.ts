@@ -17,12 +17,12 @@ import { InvalidOptionError } from "../../src/errors.ts";
 import type { RouteHandler } from "./host.ts";
 import type { BaseJobs } from "./jobs.ts";
 import type { JobsOptions } from "./options.ts";
-import { createDashboard as dashboardOf, type WorkersDashboardOptions } from "./workers_dashboard.ts";
-import { partsOf, workersJobs } from "./workers_jobs.ts";
+import { createDashboard as dashboardOf, type WorkersDashboardOptions } from "./workers/dashboard.ts";
+import { partsOf, workersJobs } from "./workers/jobs.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";
-export { createQueueObject } from "./workers_object.ts";
+export { createQueueObject } from "./workers/object.ts";
 export type { BaseJobs as Jobs, JobsOptions, WorkersDashboardOptions as DashboardOptions };
 
 /**

@@ -13,13 +13,13 @@ import { NatsBroker } from "../../adapters/nats/mod.ts";
 import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
-import { connectNats } from "../nats_over_websocket.ts";
+import { connectNats } from "../brokers/nats_over_websocket.ts";
 import { invocationBroker } from "../workers/invocation_broker.ts";
 import type { Jobs } from "./app_jobs.ts";
 import { brokerSpec, type JobsOptions, type Variables } from "./options.ts";
-import { openRehearsedNats } from "./rehearsal/nats_replies.ts";
-import type { OpenRehearsed } from "./rehearsal/stage.ts";
-import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers_app.ts";
+import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers/app.ts";
+import { openRehearsedNats } from "./workers/rehearsal/nats_replies.ts";
+import type { OpenRehearsed } from "./workers/rehearsal/stage.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";

@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { type OpenBroker, openBrokerWith } from "../brokers.ts";
-import { openSqlite } from "./sqlite.ts";
+
+import { openSqlite } from "../brokers/bun_sqlite.ts";
+import { type OpenBroker, openBrokerWith } from "../brokers/open.ts";
 
 export { type Address, type HttpServer, isLoopback, parseAddress } from "../address.ts";
-export { type BrokerSpec, chooseBroker, DEFAULT_BROKER, describeBroker } from "../broker_spec.ts";
+export { type BrokerSpec, chooseBroker, DEFAULT_BROKER, describeBroker } from "../brokers/spec.ts";
+export { bunPlatform } from "../platform/bun.ts";
 export { serveHttp } from "./http_server.ts";
-export { bunPlatform } from "./platform.ts";
 
 /** Opens a broker from its description. */
 export const openBroker: OpenBroker = openBrokerWith(openSqlite);

@@ -4,7 +4,7 @@
  * @module
  */
 import { existsSync } from "node:fs";
-import { type BrokerSpec, describeBroker } from "../broker_spec.ts";
+import { type BrokerSpec, describeBroker } from "../brokers/spec.ts";
 import { inCheckout } from "./checkout.ts";
 import type { Context } from "./command.ts";
 import { brokerOfWorker } from "./load_worker.ts";

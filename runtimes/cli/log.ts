@@ -5,7 +5,7 @@
  */
 
 import type { LogLevel, LogSink } from "../../src/log.ts";
-import { fieldJson, jsonLine } from "../console_log.ts";
+import { fieldJson, jsonLine } from "../platform/shared/console_log.ts";
 import { printable } from "./printable.ts";
 import { isOwnFrame } from "./stack_trace.ts";
 

@@ -12,14 +12,14 @@ import { PARTITION_QUEUE } from "../../src/diagnostics.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
 import { offered } from "../../src/job/offered.ts";
 import { didYouMean } from "../../src/util/validate.ts";
+import { connectBroker } from "../brokers/open.ts";
 import {
   type BrokerSpec,
   chooseBroker,
   describeBroker,
   loginRefused,
   UnusableBroker,
-} from "../broker_spec.ts";
-import { connectBroker } from "../brokers.ts";
+} from "../brokers/spec.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
 import type { Io } from "./io.ts";

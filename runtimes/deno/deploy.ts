@@ -10,8 +10,8 @@ import type { WorkerDefinition } from "../../src/define/worker.ts";
 import type { Platform } from "../../src/platform.ts";
 import { callable, validateValue } from "../../src/util/validate.ts";
 import { type DrainDeps, type DrainReport, drain } from "../../src/worker/drain/drain.ts";
-import { denoDeployLimits } from "./limits.ts";
-import { denoPlatform } from "./platform.ts";
+import { denoPlatform } from "../platform/deno.ts";
+import { denoDeployLimits } from "../platform/process/deno_limits.ts";
 
 export interface DeployDrainOptions extends Omit<DrainDeps, "broker" | "platform" | "signal"> {
   /** Connects to the broker for one drain, which closes it. */

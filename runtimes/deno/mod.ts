@@ -3,15 +3,16 @@
  *
  * @module
  */
-import { type OpenBroker, openBrokerWith } from "../brokers.ts";
-import { openSqlite } from "../node/sqlite.ts";
+
+import { openSqlite } from "../brokers/node_sqlite.ts";
+import { type OpenBroker, openBrokerWith } from "../brokers/open.ts";
 
 export { type Address, type HttpServer, isLoopback, parseAddress } from "../address.ts";
-export { type BrokerSpec, chooseBroker, DEFAULT_BROKER, describeBroker } from "../broker_spec.ts";
+export { type BrokerSpec, chooseBroker, DEFAULT_BROKER, describeBroker } from "../brokers/spec.ts";
+export { type DenoPlatformOptions, denoPlatform } from "../platform/deno.ts";
+export { type DenoDeployTier, denoDeployLimits } from "../platform/process/deno_limits.ts";
 export { type DeployDrainOptions, drainOnDeploy } from "./deploy.ts";
 export { serveHttp } from "./http_server.ts";
-export { type DenoDeployTier, denoDeployLimits } from "./limits.ts";
-export { type DenoPlatformOptions, denoPlatform } from "./platform.ts";
 
 /** Opens a broker from its description. */
 export const openBroker: OpenBroker = openBrokerWith(openSqlite);

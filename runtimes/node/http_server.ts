@@ -7,7 +7,7 @@ import { once } from "node:events";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type Address, cannotListen, type FetchHandler, type HttpServer, shownAddress } from "../address.ts";
-import { assertImported, refuseMissingPackage } from "../missing_package.ts";
+import { assertImported, refuseMissingPackage } from "../platform/shared/missing_package.ts";
 
 /**
  * Listens on an address.

@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { type OpenBroker, openBrokerWith } from "../brokers.ts";
-import { openSqlite } from "./sqlite.ts";
+
+import { openSqlite } from "../brokers/node_sqlite.ts";
+import { type OpenBroker, openBrokerWith } from "../brokers/open.ts";
 
 export { type Address, type HttpServer, isLoopback, parseAddress } from "../address.ts";
-export { type BrokerSpec, chooseBroker, DEFAULT_BROKER, describeBroker } from "../broker_spec.ts";
+export { type BrokerSpec, chooseBroker, DEFAULT_BROKER, describeBroker } from "../brokers/spec.ts";
+export { nodePlatform } from "../platform/node.ts";
 export { serveHttp } from "./http_server.ts";
-export { nodePlatform } from "./platform.ts";
 
 /** Opens a broker from its description. */
 export const openBroker: OpenBroker = openBrokerWith(openSqlite);

@@ -4,12 +4,12 @@
  * @module
  */
 import type { Platform } from "../../src/platform.ts";
-import { asyncContext } from "../async_context.ts";
-import { registerBuffer } from "../buffer_class.ts";
-import { containRejections } from "../contain_rejections.ts";
-import { emptyContext } from "../empty_context.ts";
-import { setTimer } from "../long_timer.ts";
-import { registerProxyCheck } from "../proxy_check.ts";
+import { containRejections } from "../platform/process/contain_rejections.ts";
+import { asyncContext } from "../platform/shared/async_context.ts";
+import { registerBuffer } from "../platform/shared/buffer_class.ts";
+import { emptyContext } from "../platform/shared/empty_context.ts";
+import { setTimer } from "../platform/shared/long_timer.ts";
+import { registerProxyCheck } from "../platform/shared/proxy_check.ts";
 
 /** Not every runtime has it. */
 const { setImmediate } = globalThis as { setImmediate?: (fn: () => void) => unknown };

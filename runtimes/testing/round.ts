@@ -16,7 +16,7 @@ import { disposerOf } from "../../src/job/running/app_context.ts";
 import { shownId } from "../../src/names.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { type DrainDeps, type DrainReport, hostedDrain } from "../../src/worker/drain/drain.ts";
-import { asyncContext } from "../async_context.ts";
+import { asyncContext } from "../platform/shared/async_context.ts";
 import { hostedTestWorker, type TestOptions, type TestWorker } from "./test_worker.ts";
 
 interface Interruption {

@@ -4,7 +4,7 @@
  * @module
  */
 import type { LogSink } from "../../src/log.ts";
-import { consoleLog } from "../console_log.ts";
+import { consoleLog } from "../platform/shared/console_log.ts";
 
 /** Prints warnings and errors. Leaves out failed attempts, which a test gets as results. */
 export const printWarnings: LogSink = (level, message, fields) => {

@@ -6,7 +6,7 @@
  */
 import type { Broker } from "../../src/broker.ts";
 import type { Platform } from "../../src/platform.ts";
-import { invocationId } from "./invocation_id.ts";
+import { invocationId } from "../platform/workers/invocation_id.ts";
 
 /** How long a connection waits for another call, in milliseconds. */
 const IDLE_MS = 1_000;

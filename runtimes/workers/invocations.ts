@@ -12,12 +12,12 @@ import { closeAfter } from "../../src/job/streams/close_after.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { survey } from "../../src/worker/drain/survey.ts";
-import { consoleLog } from "./console_log.ts";
-import type { ConsumerObjectStub } from "./consumer_object.ts";
+import { consoleLog } from "../platform/workers/console_log.ts";
+import { invocationCount } from "../platform/workers/invocation_requests.ts";
+import { type WorkersPlan, type WorkersTrigger, workersLimits } from "../platform/workers/limits.ts";
+import { workersPlatform } from "../platform/workers.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
-import { invocationCount } from "./invocation_requests.ts";
-import { type WorkersPlan, type WorkersTrigger, workersLimits } from "./limits.ts";
-import { workersPlatform } from "./platform.ts";
+import type { ConsumerObjectStub } from "./objects/consumer_object.ts";
 import type { InvocationContext } from "./types.ts";
 
 export interface InvocationOptions<Env> {

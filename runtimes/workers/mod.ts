@@ -7,7 +7,10 @@
  * @module
  */
 
-export { CloudflareQueues } from "./cloudflare_queues.ts";
+export { consoleLog } from "../platform/workers/console_log.ts";
+export { type WorkersPlan, type WorkersTrigger, workersLimits } from "../platform/workers/limits.ts";
+export { unpatchFetch } from "../platform/workers/request_meter.ts";
+export { type WorkersPlatformOptions, workersPlatform } from "../platform/workers.ts";
 export {
   type CronHandler,
   type CronHandlerOptions,
@@ -19,25 +22,22 @@ export {
   type WorkersHandler,
   type WorkersHandlerOptions,
 } from "./compat/workers_handler.ts";
-export { consoleLog } from "./console_log.ts";
+export type { DefinitionSource } from "./definition.ts";
+export type { InvocationOptions } from "./invocations.ts";
+export { DurableObjectBroker, type DurableObjectBrokerOptions } from "./objects/broker.ts";
 export {
   type ConsumerObjectClass,
   type ConsumerObjectOptions,
   type ConsumerObjectStub,
   type ConsumerStatus,
   consumerObject,
-} from "./consumer_object.ts";
-export type { DefinitionSource } from "./definition.ts";
-export type { GapOptions } from "./gaps.ts";
-export type { InvocationOptions } from "./invocations.ts";
-export { type WorkersPlan, type WorkersTrigger, workersLimits } from "./limits.ts";
-export { DurableObjectBroker, type DurableObjectBrokerOptions } from "./object_broker.ts";
-export type { ObjectAnswer, ObjectCall, QueueObjectStub } from "./object_protocol.ts";
-export { type WorkersPlatformOptions, workersPlatform } from "./platform.ts";
-export { createQueueHandler, type QueueHandlerOptions } from "./queue_handler.ts";
-export { type QueueObjectClass, type QueueObjectOptions, queueObject } from "./queue_object.ts";
-export { unpatchFetch } from "./request_meter.ts";
-export type { RetentionOptions } from "./retention.ts";
+} from "./objects/consumer_object.ts";
+export type { GapOptions } from "./objects/gaps.ts";
+export type { ObjectAnswer, ObjectCall, QueueObjectStub } from "./objects/protocol.ts";
+export { type QueueObjectClass, type QueueObjectOptions, queueObject } from "./objects/queue_object.ts";
+export { CloudflareQueues } from "./queues/broker.ts";
+export { createQueueHandler, type QueueHandlerOptions } from "./queues/handler.ts";
+export type { RetentionOptions } from "./queues/retention.ts";
 export type {
   AlarmStorage,
   InvocationContext,

@@ -20,7 +20,7 @@ import {
 } from "../../adapters/nats/names.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
 import { JsonFile, JsonFileBroker } from "../../examples/json_file_broker.ts";
-import { DurableObjectBroker } from "../../runtimes/workers/object_broker.ts";
+import { DurableObjectBroker } from "../../runtimes/workers/objects/broker.ts";
 import { type Broker, type BrokerQueue, isQueueName } from "../../src/broker.ts";
 import { defineWorker, drain, type FailedJob, Producer, queue } from "../../src/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";

@@ -1,7 +1,7 @@
 /** Tests the limits that the platforms of processes report. */
 import { describe, expect, test } from "bun:test";
-import { denoDeployLimits } from "../../runtimes/deno/limits.ts";
-import { processPlatform } from "../../runtimes/process_platform.ts";
+import { denoDeployLimits } from "../../runtimes/platform/process/deno_limits.ts";
+import { processPlatform } from "../../runtimes/platform/process.ts";
 
 const NEVER = Number.POSITIVE_INFINITY;
 

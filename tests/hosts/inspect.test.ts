@@ -11,9 +11,9 @@ async function problemsWith(members: string, env = {}) {
   await using folder = await scratch({
     "main.mjs": `
       import { AsyncLocalStorage } from "node:async_hooks";
-      import { nodePlatform } from ${pathOf("runtimes/node/platform.ts")};
-      import { emptyContext } from ${pathOf("runtimes/empty_context.ts")};
-      import { inspectProcess } from ${pathOf("runtimes/inspect_process.ts")};
+      import { nodePlatform } from ${pathOf("runtimes/platform/node.ts")};
+      import { emptyContext } from ${pathOf("runtimes/platform/shared/empty_context.ts")};
+      import { inspectProcess } from ${pathOf("runtimes/platform/process/inspect.ts")};
       import { checkHost } from ${pathOf("src/producer/doctor/host.ts")};
       const requests = new AsyncLocalStorage();
       globalThis[Symbol.for("@vercel/request-context")] = { get: () => requests.getStore() };

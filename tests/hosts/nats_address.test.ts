@@ -2,7 +2,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
-import { chooseBroker } from "../../runtimes/broker_spec.ts";
+import { chooseBroker } from "../../runtimes/brokers/spec.ts";
 import { bunPlatform, openBroker } from "../../runtimes/bun/mod.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";

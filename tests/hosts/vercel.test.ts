@@ -5,7 +5,7 @@ import { getContext } from "@vercel/oidc";
 import { createGateway, generateText } from "ai";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { queue } from "../../runtimes/app/mod.ts";
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { defineWorker, drain, Producer } from "../../src/mod.ts";
 import { until } from "../support/until.ts";
 import { scratchJobs } from "./app/scratch.ts";

@@ -3,7 +3,7 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { nkeyAuthenticator, nkeys } from "nats.ws";
-import { OLDEST_VERSIONS } from "../../runtimes/inspect_process.ts";
+import { OLDEST_VERSIONS } from "../../runtimes/platform/process/inspect.ts";
 import { sh } from "../package/installs/oldest.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";

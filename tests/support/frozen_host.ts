@@ -8,7 +8,7 @@ import { mock } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { createJobs, type Jobs, type JobsOptions } from "../../runtimes/app/mod.ts";
-import * as bun from "../../runtimes/bun/platform.ts";
+import * as bun from "../../runtimes/platform/bun.ts";
 import { type SimulatedOptions, SimulatedPlatform } from "../../runtimes/simulated.ts";
 // Loaded now, because the virtual clock would not wait for them.
 import "../../src/http/app.ts";
@@ -23,7 +23,7 @@ interface Invocation {
 
 const current = new AsyncLocalStorage<Invocation>();
 const { bunPlatform } = bun;
-void mock.module("../../runtimes/bun/platform.ts", () => ({
+void mock.module("../../runtimes/platform/bun.ts", () => ({
   bunPlatform: () => current.getStore()?.instance.platform ?? bunPlatform(),
 }));
 

@@ -1,6 +1,6 @@
 /** Raises and lowers the limit of one key among 1,000, while workers are busy with all of them. */
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import type { Broker, ClaimReply } from "../../src/broker.ts";
 import * as today from "../../src/mod.ts";
 import { until } from "./until.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
 import { startNats } from "./nats_server.ts";
 import { tapped } from "./nats_tap.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
 import type { NatsCluster } from "./nats_cluster.ts";
 

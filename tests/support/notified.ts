@@ -1,6 +1,6 @@
 /** Tests that a caller on its own connection learns of a job's changes without polling. */
 import { expect, test } from "bun:test";
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import {
   type Broker,
   defineWorker,

@@ -4,7 +4,7 @@
  * @module
  */
 import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
 import { until } from "./until.ts";
 

@@ -9,7 +9,7 @@
  */
 import { appendFileSync, readFileSync } from "node:fs";
 import process from "node:process";
-import { type BrokerSpec, chooseBroker } from "../../runtimes/broker_spec.ts";
+import { type BrokerSpec, chooseBroker } from "../../runtimes/brokers/spec.ts";
 import {
   type Broker,
   defineWorker,

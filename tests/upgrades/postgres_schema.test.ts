@@ -7,7 +7,7 @@ import postgres from "postgres";
 import { drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 import { SCHEMA_VERSION } from "../../adapters/postgres/sql/constants.ts";
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { queue as defineQueue, defineWorker, drain as drainWorker, jobFor, Producer } from "../../src/mod.ts";
 import { every, Schedules } from "../../src/schedules/mod.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { randomBytes } from "node:crypto";
-import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { type Flags, parseFlags, UsageError } from "../../runtimes/cli/flags.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { type Gateway, startGateway } from "./gateway.ts";
 
 const HELP = `Serves a Redis over HTTP, in Upstash's protocol, for development and tests.

@@ -12,7 +12,7 @@ import {
   type Misfits,
   type StoredQueue,
 } from "../../../src/workflow/check_queues.ts";
-import { CHECKING } from "../../app/previews.ts";
+import { CHECKING } from "../../app/process/previews.ts";
 import { announceBroker } from "../broker_notice.ts";
 import { provideCloudflareModule } from "../check/cloudflare_modules.ts";
 import { MAX_LISTED, queuesOfApi, queuesOfBroker } from "../check/stored_runs.ts";

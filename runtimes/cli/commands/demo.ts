@@ -10,7 +10,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { prefetchDemo } from "../../../examples/prefetch.ts";
 import type { Broker } from "../../../src/broker.ts";
-import { describeBroker } from "../../broker_spec.ts";
+import { describeBroker } from "../../brokers/spec.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
 import { playDemo } from "../demo/story.ts";
 import { WorkerProcess } from "../demo/worker_process.ts";

@@ -7,7 +7,7 @@
 import type { Finding } from "../../../src/diagnostics.ts";
 import { FINDING_STATUSES, ok } from "../../../src/diagnostics.ts";
 import { CHECK_NAMES, doctor } from "../../../src/producer/doctor/doctor.ts";
-import { describeBroker } from "../../broker_spec.ts";
+import { describeBroker } from "../../brokers/spec.ts";
 import { type Context, defineCommand, FAILED } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { printable } from "../printable.ts";

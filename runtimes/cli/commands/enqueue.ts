@@ -17,7 +17,7 @@ import { Producer } from "../../../src/producer/producer.ts";
 import { sendSkippingInvalid } from "../../../src/producer/skip_invalid.ts";
 import { SPLIT_VALUE } from "../../../src/producer/split_values.ts";
 import { counted } from "../../../src/util/counted.ts";
-import type { BrokerSpec } from "../../broker_spec.ts";
+import type { BrokerSpec } from "../../brokers/spec.ts";
 import { announceBroker } from "../broker_notice.ts";
 import {
   ANY_QUEUE_FLAG,

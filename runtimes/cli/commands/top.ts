@@ -5,7 +5,7 @@
  */
 
 import { isEddyError } from "../../../src/errors.ts";
-import { describeBroker } from "../../broker_spec.ts";
+import { describeBroker } from "../../brokers/spec.ts";
 import { type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { CommandError } from "../flags.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";

@@ -14,7 +14,7 @@ import { brokerBackoffMs } from "../../../src/util/async.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { launchWorker } from "../../../src/worker/worker.ts";
 import { type Address, type FetchHandler, type HttpServer, isLoopback, parseAddress } from "../../address.ts";
-import { describeBroker } from "../../broker_spec.ts";
+import { describeBroker } from "../../brokers/spec.ts";
 import {
   BROKER_FLAG,
   type Context,

@@ -5,7 +5,7 @@
  */
 
 import type { Broker } from "../../../src/broker.ts";
-import type { BrokerSpec } from "../../broker_spec.ts";
+import type { BrokerSpec } from "../../brokers/spec.ts";
 import type { Context } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { withBroker } from "../queues.ts";

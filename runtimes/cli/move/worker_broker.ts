@@ -8,7 +8,7 @@
 import type { Broker, BrokerQueue, Capability, MovedJob, QueueSettings } from "../../../src/broker.ts";
 import { type QueueDefinition, queue as queueNamed } from "../../../src/define/queue.ts";
 import { MOVE_VERBS, type MoveOffer, receivedBody, type SentBody, sentBody } from "../../../src/http/move.ts";
-import { objectLimits } from "../../workers/object_protocol.ts";
+import { objectLimits } from "../../workers/objects/protocol.ts";
 import { CommandError } from "../flags.ts";
 import type { WorkerApi } from "./worker_api.ts";
 

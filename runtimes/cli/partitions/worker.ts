@@ -11,7 +11,7 @@ import { startWorkers, type WorkersDeps } from "../../../src/partitions/workers.
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { launchWorker } from "../../../src/worker/worker.ts";
 import type { FetchHandler } from "../../address.ts";
-import { describeBroker } from "../../broker_spec.ts";
+import { describeBroker } from "../../brokers/spec.ts";
 import type { EventLog } from "../event_log.ts";
 import { checkSources } from "../queues.ts";
 import type { OpenPartitions } from "./brokers.ts";

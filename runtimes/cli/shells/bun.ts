@@ -4,9 +4,9 @@
  * @module
  */
 import process from "node:process";
+import { openSqlite } from "../../brokers/bun_sqlite.ts";
 import { serveHttp } from "../../bun/http_server.ts";
-import { bunPlatform } from "../../bun/platform.ts";
-import { openSqlite } from "../../bun/sqlite.ts";
+import { bunPlatform } from "../../platform/bun.ts";
 import { inCheckout } from "../checkout.ts";
 import { moduleBeside } from "../module_path.ts";
 import type { Shell } from "../shell.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 import process from "node:process";
+import { openSqlite } from "../../brokers/node_sqlite.ts";
 import { serveHttp } from "../../deno/http_server.ts";
-import { denoPlatform } from "../../deno/platform.ts";
-import { openSqlite } from "../../node/sqlite.ts";
+import { denoPlatform } from "../../platform/deno.ts";
 import { inCheckout } from "../checkout.ts";
 import { UsageError } from "../flags.ts";
 import { moduleBeside } from "../module_path.ts";

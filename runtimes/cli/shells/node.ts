@@ -4,9 +4,9 @@
  * @module
  */
 import process from "node:process";
+import { openSqlite } from "../../brokers/node_sqlite.ts";
 import { serveHttp } from "../../node/http_server.ts";
-import { nodePlatform } from "../../node/platform.ts";
-import { openSqlite } from "../../node/sqlite.ts";
+import { nodePlatform } from "../../platform/node.ts";
 import { inCheckout } from "../checkout.ts";
 import { moduleBeside } from "../module_path.ts";
 import type { Shell } from "../shell.ts";

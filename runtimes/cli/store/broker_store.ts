@@ -37,7 +37,7 @@ import {
   signalJob,
 } from "../../../src/workflow/control.ts";
 import { listRuns } from "../../../src/workflow/list/list.ts";
-import type { BrokerSpec } from "../../broker_spec.ts";
+import type { BrokerSpec } from "../../brokers/spec.ts";
 import type { Context } from "../command.ts";
 import { allQueues, assertThere, defineQueue, openQueue, refuseAbsent } from "../queues.ts";
 import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";

@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 import { ACK, DEAD, ids, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { defineWorker, queue as named, Producer, startWorker } from "../../../src/mod.ts";
 import { LONG, natsForFile } from "../../support/nats_fixture.ts";
 import { startNats } from "../../support/nats_server.ts";

@@ -15,7 +15,7 @@ import {
   take,
 } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
 import { createApp } from "../../../src/http/mod.ts";

@@ -11,7 +11,7 @@ import {
   settle,
   take,
 } from "../../../adapters/conformance/steps.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { defineWorker, queue as named, startWorker } from "../../../src/mod.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";

@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { ids, idsOf, put, take } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 
 const PULL = /PUB \$JS\.API\.CONSUMER\.MSG\.NEXT[^\r]*\r\n[^\r]*\r\n/;

@@ -12,7 +12,7 @@ import {
   settle,
   take,
 } from "../../../adapters/conformance/steps.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { type EnqueueError, queue as named, Producer } from "../../../src/mod.ts";
 import { LONG, natsForFile } from "../../support/nats_fixture.ts";
 import { losing, UNCOMMITTED } from "../../support/nats_tap.ts";

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import pg from "pg";
 import { idsOf, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { Producer, queue } from "../../../src/mod.ts";
 import { testNotifiedWaits } from "../../support/notified.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";

@@ -6,7 +6,7 @@ import pg from "pg";
 import postgres from "postgres";
 import { put } from "../../../adapters/conformance/steps.ts";
 import { PostgresBroker, type PostgresClient } from "../../../adapters/postgres/mod.ts";
-import { chooseBroker } from "../../../runtimes/broker_spec.ts";
+import { chooseBroker } from "../../../runtimes/brokers/spec.ts";
 import { bunPlatform, openBroker } from "../../../runtimes/bun/mod.ts";
 import { defineWorker, drain, Producer, queue } from "../../../src/mod.ts";
 import { type PgBouncer, startPgBouncer } from "../../support/pgbouncer.ts";

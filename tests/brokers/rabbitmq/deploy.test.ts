@@ -1,7 +1,7 @@
 /** RabbitMQ has no steps, but a job that waits for a newer worker keeps its attempts there too. */
 import { expect, test } from "bun:test";
 import * as v from "valibot";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts";
 import { startRabbitMq } from "../../support/rabbitmq_server.ts";
 

@@ -1,7 +1,7 @@
 /** A Redis Cluster: its keys, a slot that is half moved, and the errors. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "bun:test";
 import { RedisTcpBroker, type RedisTcpOptions } from "../../../adapters/redis/tcp/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
 import { Producer, queue } from "../../../src/mod.ts";
 import { pageAt } from "../../support/pages.ts";

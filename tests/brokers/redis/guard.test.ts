@@ -14,7 +14,7 @@ import {
   take,
 } from "../../../adapters/conformance/steps.ts";
 import { RedisBroker, type RedisBrokerOptions } from "../../../adapters/redis/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import type { BrokerQueue, Delivery } from "../../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
 import { queue as defineQueue, Producer } from "../../../src/mod.ts";

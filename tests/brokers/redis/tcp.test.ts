@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, setSystemTime, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { RedisTcpBroker, type RedisTcpOptions } from "../../../adapters/redis/tcp/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
 import { type Broker, defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts";
 import { startGateway } from "../../../tools/gateway/gateway.ts";

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { readAddress } from "../../../adapters/redis/tcp/address.ts";
 import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
-import { chooseBroker, describeBroker } from "../../../runtimes/broker_spec.ts";
+import { chooseBroker, describeBroker } from "../../../runtimes/brokers/spec.ts";
 
 test.each([
   [{}, "url"],

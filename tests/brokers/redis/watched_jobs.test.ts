@@ -134,7 +134,7 @@ test("the caller polls again when its subscription breaks", async () => {
 test("a script that has its result ends without closing its broker", async () => {
   const script = `
     import { RedisTcpBroker } from "./adapters/redis/tcp/mod.ts";
-    import { bunPlatform } from "./runtimes/bun/platform.ts";
+    import { bunPlatform } from "./runtimes/platform/bun.ts";
     import { Producer, queue } from "./src/mod.ts";
     const broker = new RedisTcpBroker({ url: process.env.URL, onWarning() {} });
     const producer = new Producer({ broker, platform: bunPlatform() });

@@ -15,10 +15,10 @@ import {
 } from "../../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { DueRecords } from "../../../runtimes/workers/due_records.ts";
-import { DurableObjectBroker } from "../../../runtimes/workers/object_broker.ts";
-import type { ObjectCall } from "../../../runtimes/workers/object_protocol.ts";
-import { ObjectQueues } from "../../../runtimes/workers/object_queues.ts";
+import { DurableObjectBroker } from "../../../runtimes/workers/objects/broker.ts";
+import { DueRecords } from "../../../runtimes/workers/objects/due_records.ts";
+import type { ObjectCall } from "../../../runtimes/workers/objects/protocol.ts";
+import { ObjectQueues } from "../../../runtimes/workers/objects/queues.ts";
 import type { AlarmStorage, ObjectNamespace } from "../../../runtimes/workers/types.ts";
 import { ANY_SIGNAL, type Broker, type BrokerQueue, type Settlement } from "../../../src/broker.ts";
 import { objectStorage } from "../../hosts/workers/object_storage.ts";

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import * as v from "valibot";
 import { drain, ids } from "../../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import type { Broker, Capability, NewJob } from "../../../src/broker.ts";
 import { BrokerError, Producer, queue } from "../../../src/mod.ts";
 import { until } from "../../support/until.ts";

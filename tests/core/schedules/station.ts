@@ -1,6 +1,6 @@
 import type { EngineUnderTest } from "../../../adapters/conformance/case.ts";
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
-import { setTimer } from "../../../runtimes/long_timer.ts";
+import { setTimer } from "../../../runtimes/platform/shared/long_timer.ts";
 import {
   type Broker,
   type BrokerQueue,

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import * as v from "valibot";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
-import { denoDeployLimits } from "../../../runtimes/deno/limits.ts";
+import { denoDeployLimits } from "../../../runtimes/platform/process/deno_limits.ts";
 import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { startWorker } from "../../../src/compat/start_worker.ts";
 import { queue } from "../../../src/define/queue.ts";

@@ -2,7 +2,7 @@
 /** On every store, a cancel, a deadline and a restart reach their run, also at its end and behind a rate. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import type { Broker, Settlement } from "../../../src/broker.ts";
 import {
   defineWorker,

@@ -5,7 +5,7 @@ import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import type { Broker, Delivery, Settlement } from "../../../src/broker.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts";
 import { startGateway } from "../../../tools/gateway/gateway.ts";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { createApp } from "../../../src/http/mod.ts";
 import { groupFailures } from "../../../src/job/list/types.ts";
 import {

@@ -1,7 +1,7 @@
 /** No value makes Eddy work longer than in proportion to its stored size. The tests use no clock. */
 import { describe, expect, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
-import { fieldJson, jsonLine } from "../../../runtimes/console_log.ts";
+import { fieldJson, jsonLine } from "../../../runtimes/platform/shared/console_log.ts";
 import { testJobs } from "../../../runtimes/testing.ts";
 import { encodeBody } from "../../../src/define/body.ts";
 import type { Job } from "../../../src/define/job.ts";

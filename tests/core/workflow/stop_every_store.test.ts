@@ -1,7 +1,7 @@
 // needs: redis, postgres, nats
 /** On real brokers, nothing begins after a cancel has returned. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import {
   type Broker,
   defineWorker,

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { inspect } from "node:util";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
-import { registerBuffer } from "../../../runtimes/buffer_class.ts";
+import { registerBuffer } from "../../../runtimes/platform/shared/buffer_class.ts";
 import { shownValue } from "../../../src/define/shown_value.ts";
 import { decodeValue, encodeExactly, encodeValue } from "../../../src/define/values.ts";
 import { plainError } from "../../../src/util/plain_error.ts";

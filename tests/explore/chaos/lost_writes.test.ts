@@ -2,7 +2,7 @@
 /** Orders under failovers that lose writes. The ledger counts each idempotency key once, like a bank. */
 import { expect, test } from "bun:test";
 import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { defineWorker, PermanentError, Producer, queue, type Run, startWorker } from "../../../src/mod.ts";
 import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";

@@ -5,7 +5,7 @@ import postgres from "postgres";
 import { drain } from "../../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
 import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { type Broker, BrokerError, type NewJob, Producer, queue } from "../../../src/mod.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { startRedis } from "../../support/redis_server.ts";

@@ -9,7 +9,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-poke-starts",
     loses: "an enqueue starts a consumer's object that was never started",
-    file: "runtimes/workers/consumer_object.ts",
+    file: "runtimes/workers/objects/consumer_object.ts",
     search: "if (on !== true) await this.#storage.put(ON, true);",
     replace: "if (on !== true) return;",
     tests: ["tests/hosts/workers/no_cron.test.ts"],
@@ -17,7 +17,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-stopped-stays",
     loses: "a consumer's object that was stopped is started on purpose only",
-    file: "runtimes/workers/consumer_object.ts",
+    file: "runtimes/workers/objects/consumer_object.ts",
     search: "if (on === false) return;",
     replace: "",
     tests: ["tests/hosts/workers/no_cron.test.ts"],
@@ -41,7 +41,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-shared-files",
     loses: "invocations that share their files get no id",
-    file: "runtimes/workers/invocation_id.ts",
+    file: "runtimes/platform/workers/invocation_id.ts",
     search: "return id === MARKER ? undefined : id;",
     replace: "return id;",
     tests: ["tests/hosts/workers/nats_url.test.ts"],

@@ -11,7 +11,7 @@ import {
   queue,
   schedules,
 } from "../../../runtimes/app/mod.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { defaultSettings } from "../../../src/define/queue.ts";
 import { createClient } from "../../../src/http/clients/client.ts";

@@ -129,7 +129,7 @@ interface Expected {
   readonly rooms: readonly string[];
 }
 
-const CORE = ["adapters/kit", "devalue", "runtimes", "runtimes/workers", "src", "valibot"];
+const CORE = ["adapters/kit", "devalue", "runtimes/platform", "runtimes/workers", "src", "valibot"];
 const HTTP = ["hono", "src/http"];
 const REDIS = ["@upstash", "adapters/redis", "uncrypto"];
 

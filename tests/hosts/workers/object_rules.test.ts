@@ -1,8 +1,8 @@
 /** Tests when a queue's object works, and the time of its alarm, with a simulated clock. */
 import { describe, expect, test } from "bun:test";
-import { gapAfter, goesOn, growingGaps } from "../../../runtimes/workers/gaps.ts";
-import { ObjectAlarm } from "../../../runtimes/workers/object_alarm.ts";
-import { ObjectDrains } from "../../../runtimes/workers/object_drains.ts";
+import { ObjectAlarm } from "../../../runtimes/workers/objects/alarm.ts";
+import { ObjectDrains } from "../../../runtimes/workers/objects/drains.ts";
+import { gapAfter, goesOn, growingGaps } from "../../../runtimes/workers/objects/gaps.ts";
 import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
 import type { DrainReport } from "../../../src/mod.ts";
 

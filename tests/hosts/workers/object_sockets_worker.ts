@@ -3,14 +3,14 @@
 import { put, takeOne } from "../../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
+import { workersPlatform } from "../../../runtimes/platform/workers.ts";
 import {
   DurableObjectBroker,
   type ObjectContext,
   type ObjectNamespace,
   queueObject,
 } from "../../../runtimes/workers/mod.ts";
-import type { ObjectAnswer, ObjectCall } from "../../../runtimes/workers/object_protocol.ts";
-import { workersPlatform } from "../../../runtimes/workers/platform.ts";
+import type { ObjectAnswer, ObjectCall } from "../../../runtimes/workers/objects/protocol.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { defineWorker, Producer, queue } from "../../../src/mod.ts";
 

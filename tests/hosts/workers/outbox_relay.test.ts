@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import type { OutboxBatch } from "../../../adapters/sqlite/outbox.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
-import { DurableObjectBroker } from "../../../runtimes/workers/object_broker.ts";
-import { replyTo } from "../../../runtimes/workers/object_protocol.ts";
-import { ObjectQueues } from "../../../runtimes/workers/object_queues.ts";
-import { OutboxRelay } from "../../../runtimes/workers/outbox_relay.ts";
+import { DurableObjectBroker } from "../../../runtimes/workers/objects/broker.ts";
+import { OutboxRelay } from "../../../runtimes/workers/objects/outbox_relay.ts";
+import { replyTo } from "../../../runtimes/workers/objects/protocol.ts";
+import { ObjectQueues } from "../../../runtimes/workers/objects/queues.ts";
 import { defaultSettings } from "../../../src/define/queue.ts";
 import { Producer, queue } from "../../../src/mod.ts";
 import { objectStorage } from "./object_storage.ts";

@@ -13,7 +13,7 @@ import {
   queueObject,
   workersPlatform,
 } from "../../../runtimes/workers/mod.ts";
-import type { FollowUpReceiver } from "../../../runtimes/workers/object_protocol.ts";
+import type { FollowUpReceiver } from "../../../runtimes/workers/objects/protocol.ts";
 import { defaultSettings } from "../../../src/define/queue.ts";
 import { defineWorker, drain, type LogSink, Producer, queue } from "../../../src/mod.ts";
 

@@ -4,8 +4,8 @@ import * as v from "valibot";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import { createWorkersHandler } from "../../../runtimes/workers/compat/workers_handler.ts";
-import type { ConsumerObjectStub } from "../../../runtimes/workers/consumer_object.ts";
 import { Invocations } from "../../../runtimes/workers/invocations.ts";
+import type { ConsumerObjectStub } from "../../../runtimes/workers/objects/consumer_object.ts";
 import { defineWorker, queue } from "../../../src/mod.ts";
 
 const TOKEN = "test-token";

@@ -2,8 +2,8 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
-import { CloudflareQueues } from "../../../runtimes/workers/cloudflare_queues.ts";
-import { createQueueHandler } from "../../../runtimes/workers/queue_handler.ts";
+import { CloudflareQueues } from "../../../runtimes/workers/queues/broker.ts";
+import { createQueueHandler } from "../../../runtimes/workers/queues/handler.ts";
 import type { QueueBinding } from "../../../runtimes/workers/types.ts";
 import {
   defineWorker,

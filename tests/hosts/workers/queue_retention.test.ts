@@ -1,9 +1,9 @@
 /** Tests against a model of Cloudflare Queues that deletes old messages, which miniflare does not do. */
 import { afterEach, expect, setSystemTime, spyOn, test } from "bun:test";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
-import { CloudflareQueues } from "../../../runtimes/workers/cloudflare_queues.ts";
-import { createQueueHandler, type QueueHandlerOptions } from "../../../runtimes/workers/queue_handler.ts";
-import type { RetentionOptions } from "../../../runtimes/workers/retention.ts";
+import { CloudflareQueues } from "../../../runtimes/workers/queues/broker.ts";
+import { createQueueHandler, type QueueHandlerOptions } from "../../../runtimes/workers/queues/handler.ts";
+import type { RetentionOptions } from "../../../runtimes/workers/queues/retention.ts";
 import type { QueueBinding } from "../../../runtimes/workers/types.ts";
 import { defineWorker, type Job, Producer, queue } from "../../../src/mod.ts";
 

@@ -1,6 +1,7 @@
 /** An app that has the handler of `mails` only if `HAS_HANDLER` is set. Jobs and warnings call the test. */
+
+import { workersPlatform } from "../../../runtimes/platform/workers.ts";
 import { DurableObjectBroker, type ObjectNamespace, queueObject } from "../../../runtimes/workers/mod.ts";
-import { workersPlatform } from "../../../runtimes/workers/platform.ts";
 import type { ObjectContext } from "../../../runtimes/workers/types.ts";
 import { defineWorker, Producer, queue } from "../../../src/mod.ts";
 

@@ -213,7 +213,7 @@ test("on Node with Postgres", async () => {
         name: "node",
         setup: (build) =>
           void build.onResolve({ filter: /^eddy\/workers$/ }, () => ({
-            path: join(ROOT, "runtimes/app/workers_elsewhere.ts"),
+            path: join(ROOT, "runtimes/app/workers/elsewhere.ts"),
           })),
       },
       source,

@@ -7,7 +7,7 @@ import {
   chooseBroker,
   describeBroker,
   type NatsLogin,
-} from "../../../runtimes/broker_spec.ts";
+} from "../../../runtimes/brokers/spec.ts";
 import { RunningCommand } from "./process.ts";
 
 const VERCEL = { KV_REST_API_URL: "https://kv.example", KV_REST_API_TOKEN: "kv", VERCEL_REGION: "fra1" };
@@ -174,7 +174,7 @@ describe("the address", () => {
 });
 
 describe("Bun's Platform", () => {
-  const file = join(resolve(import.meta.dir, "../../.."), "runtimes/bun/platform.ts");
+  const file = join(resolve(import.meta.dir, "../../.."), "runtimes/platform/bun.ts");
   const script = (body: string) =>
     new RunningCommand(
       [

@@ -1,7 +1,6 @@
 /** Tests what the commands show of limits, keys and pauses, and the flags for them. */
 import { describe, expect, test } from "bun:test";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
 import { exitCode, readable } from "../../../runtimes/cli/commands/drain.ts";
 import { rowsOf } from "../../../runtimes/cli/commands/job.ts";
 import { notesOf } from "../../../runtimes/cli/commands/stats.ts";
@@ -9,6 +8,7 @@ import { exactDuration } from "../../../runtimes/cli/duration.ts";
 import { peekAt } from "../../../runtimes/cli/peeking.ts";
 import type { AtQueue } from "../../../runtimes/cli/queue_command.ts";
 import { managedQueue } from "../../../runtimes/cli/store/broker_store.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { defineWorker, drain, Producer, queue } from "../../../src/mod.ts";
 import { platform } from "../http/fixture.ts";
 import { scratch } from "./process.ts";

@@ -1,7 +1,7 @@
 /** Tests commands with a real NATS server. */
 import { expect, test } from "bun:test";
 import { nkeys } from "nats.ws";
-import { chooseBroker } from "../../../runtimes/broker_spec.ts";
+import { chooseBroker } from "../../../runtimes/brokers/spec.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { Operator } from "../../support/nats_tap.ts";
 import { eddy } from "./warm_process.ts";

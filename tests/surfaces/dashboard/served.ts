@@ -5,7 +5,7 @@
  */
 import { Hono } from "hono";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { dashboard } from "../../../src/http/dashboard/mod.ts";
 import { createApp } from "../../../src/http/mod.ts";
 import { type Broker, Producer, startWorker, type WorkerDefinition } from "../../../src/mod.ts";

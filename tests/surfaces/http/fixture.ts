@@ -7,7 +7,7 @@ import { expect } from "bun:test";
 import type { Hono } from "hono";
 import * as v from "valibot";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import { type AppOptions, createApp } from "../../../src/http/mod.ts";
 import { defineWorker, type Job, queue, type WorkerDefinition } from "../../../src/mod.ts";
 

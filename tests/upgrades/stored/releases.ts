@@ -98,7 +98,7 @@ export async function load(root: string, broker: Broker): Promise<Version & Asyn
     ai: ai && (await import(ai)),
     eddy: await import(join(root, "src/mod.ts")),
     schedules: schedules && (await import(schedules)),
-    platform: (await import(join(root, "runtimes/bun/platform.ts"))).bunPlatform(),
+    platform: (await import(join(root, "runtimes/bun/mod.ts"))).bunPlatform(),
     broker,
     [Symbol.asyncDispose]: () => broker.close(),
   };

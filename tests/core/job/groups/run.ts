@@ -1,7 +1,7 @@
 /** Tests groups as users meet them: through producers, handlers and drains. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import type { EngineUnderTest, Harness } from "../../../../adapters/conformance/case.ts";
-import { bunPlatform } from "../../../../runtimes/bun/platform.ts";
+import { bunPlatform } from "../../../../runtimes/platform/bun.ts";
 import {
   type Broker,
   defineWorker,

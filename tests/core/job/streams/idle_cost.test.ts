@@ -1,6 +1,6 @@
 /** What an open page costs on Cloudflare Workers while its run waits, in simulated time. */
 import { expect, test } from "bun:test";
-import { STREAM_MS, workersLimits } from "../../../../runtimes/workers/limits.ts";
+import { STREAM_MS, workersLimits } from "../../../../runtimes/platform/workers/limits.ts";
 import { sendSignal } from "../../../../src/job/waits/signal.ts";
 import { defineWorker, queue } from "../../../../src/mod.ts";
 import { World } from "../../../support/world.ts";

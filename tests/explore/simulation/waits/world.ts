@@ -6,7 +6,7 @@
  */
 import { wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../../../adapters/memory.ts";
-import { asyncContext } from "../../../../runtimes/async_context.ts";
+import { asyncContext } from "../../../../runtimes/platform/shared/async_context.ts";
 import { SimulatedPlatform } from "../../../../runtimes/simulated.ts";
 import type { Broker, BrokerQueue, Delivery, ExchangeReply } from "../../../../src/broker.ts";
 import { defaultSettings } from "../../../../src/define/queue.ts";

@@ -1,0 +1,174 @@
+/**
+ * `createJobs` on Node, Bun and Deno. All requests share one connection.
+ *
+ * @module
+ */
+
+import process from "node:process";
+import { getPath } from "hono/utils/url";
+import * as v from "valibot";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { InvalidOptionError } from "../../../src/errors.ts";
+import { logIn } from "../../../src/partitions/definition.ts";
+import { callable, validateValue } from "../../../src/util/validate.ts";
+import { withListener } from "../../../src/worker/listeners.ts";
+import { describeBroker } from "../../brokers/spec.ts";
+import { shareVercelToken } from "../../platform/process/vercel_token.ts";
+import { consoleLog } from "../../platform/shared/console_log.ts";
+import type { Host, RouteHandler, StartOptions, Tokens } from "../host.ts";
+import { brokerSpec, type Settings } from "../options.ts";
+import { variablesIn } from "../partition_options.ts";
+import { sharedConnection } from "./connections.ts";
+import { detectRuntime, hostWithoutDisk, waitUntil } from "./detect.ts";
+import { whyNoJobs } from "./previews.ts";
+import { Session } from "./session.ts";
+import { unloadedBrokerWarning } from "./unloaded_broker.ts";
+
+interface ProcessHost extends Host {
+  /** Returns the HTTP API with the dashboard's files. */
+  api(tokens: Tokens): RouteHandler;
+}
+
+export function processHost(settings: Settings): ProcessHost {
+  let definition: WorkerDefinition | undefined;
+  const worker = () => (definition ??= settings.worker(process.env));
+  let opening: Promise<Session> | undefined;
+  let started: Session | undefined;
+  let closing: Promise<void> | undefined;
+  const session = () => {
+    // A worker or a shared drain outlives the request that started it, and that request's token.
+    shareVercelToken();
+    opening ??= openSession(settings, worker).catch((error) => {
+      opening = undefined;
+      throw error;
+    });
+    return opening;
+  };
+  let hasWarned = false;
+  const mayRunJobs = () => {
+    const why = whyNoJobs(settings.timelines);
+    if (why !== undefined && !hasWarned) {
+      hasWarned = true;
+      (worker().log ?? consoleLog)("warn", why, {});
+    }
+    return why === undefined;
+  };
+  const assertMayRunJobs = () => {
+    const why = whyNoJobs(settings.timelines);
+    if (why !== undefined) throw new InvalidOptionError(why);
+  };
+
+  return {
+    get env() {
+      return process.env;
+    },
+    waitUntil,
+    needsWake: () => started?.running === undefined && whyNoJobs(settings.timelines) === undefined,
+    platform: () => detectRuntime().platform,
+    withPorts: (work) => session().then(({ ports, stopping }) => work(ports, stopping)),
+    produce: async (work, onClose) => (await session()).produce(work, onClose),
+    async drain(options = {}, via) {
+      assertMayRunJobs();
+      return (await session()).drain(options, {}, via);
+    },
+    // As a callback it may get any argument, so other fields are not refused.
+    async start(options?: StartOptions) {
+      validateValue("on", v.optional(callable()), options?.on, "to start a worker");
+      // An error would keep a preview from serving its pages.
+      const allowed = mayRunJobs() ? worker() : { ...worker(), queues: [] };
+      const log = allowed.log ?? (settings.partition ? logIn(settings.partition, consoleLog) : undefined);
+      started = await session();
+      return started.start(withListener({ ...allowed, log }, options?.on));
+    },
+    async drainInBackground(options, via) {
+      if (mayRunJobs()) await (await session()).drainInBackground(options, via);
+    },
+    async scheduled(_event, via) {
+      if (!mayRunJobs()) return;
+      const { log = consoleLog } = worker();
+      log("info", "Drained", { ...(await (await session()).drain({}, {}, via)) });
+    },
+    api(tokens) {
+      const apis = new WeakMap<object, Promise<RouteHandler>>();
+      return async (request) => {
+        if (getPath(request) === "/v1/drain") assertMayRunJobs();
+        const current = await session();
+        // The API keeps its queues open, so it is replaced together with the producer.
+        const owner = current.running ?? current.producer;
+        const api = apis.get(owner) ?? createApi(current, settings.hasWorker ? worker() : undefined, tokens);
+        apis.set(owner, api);
+        const response = await (await api)(request);
+        if (await isBrokerRefusal(response)) {
+          apis.delete(owner);
+          current.reopen();
+        }
+        return response;
+      };
+    },
+    async close() {
+      // Handlers that are finishing may still enqueue, so the session stays in place until then.
+      closing ??= opening
+        ?.then(
+          (current) => current.close(),
+          () => {},
+        )
+        .finally(() => {
+          opening = undefined;
+          closing = undefined;
+        });
+      await closing;
+    },
+  };
+}
+
+async function openSession(
+  { broker, partition, budget, log }: Settings,
+  worker: () => WorkerDefinition,
+): Promise<Session> {
+  const { platform, openBroker } = detectRuntime();
+  if (typeof broker === "function") {
+    const connection = await sharedConnection(broker, async () => broker(process.env, platform));
+    return new Session(connection, platform, worker, budget, log);
+  }
+  const spec = brokerSpec(broker, variablesIn(partition, process.env));
+  const host = spec.kind === "sqlite" || spec.kind === "memory" ? hostWithoutDisk() : undefined;
+  if (host !== undefined) {
+    const why = `Cannot keep jobs in ${describeBroker(spec)} on ${host}: they are lost with the instance`;
+    throw new InvalidOptionError(
+      `${why}. Set EDDY_BROKER, or the option broker, to the URL of Postgres or Redis`,
+    );
+  }
+  const warning = broker === undefined ? unloadedBrokerWarning() : undefined;
+  if (warning !== undefined) (log ?? consoleLog)("warn", warning, {});
+  const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
+  return new Session(connection, platform, worker, budget, log);
+}
+
+async function isBrokerRefusal(response: Response): Promise<boolean> {
+  if (response.status < 500) return false;
+  const reply: unknown = await response
+    .clone()
+    .json()
+    .catch(() => undefined);
+  return Object(reply).code === "broker-refused";
+}
+
+/** Loads the API on demand, so that routes that only enqueue start without it. */
+async function createApi(
+  { ports, running, stopping }: Session,
+  definition: WorkerDefinition | undefined,
+  tokens: Tokens,
+): Promise<RouteHandler> {
+  const { createApp } = await import("../../../src/http/app.ts");
+  const { dashboard } = await import("../../../src/http/dashboard/mod.ts");
+  const app = createApp({
+    ...ports,
+    ...tokens,
+    ...(definition && { definition }),
+    ...(running && { worker: running }),
+    requireToken: true,
+    stopping,
+    dashboard,
+  });
+  return async (request) => app.fetch(request);
+}

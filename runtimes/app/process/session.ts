@@ -1,0 +1,145 @@
+/**
+ * The work of one `createJobs` in a process, from its first use until it is closed.
+ *
+ * @module
+ */
+import type { Broker } from "../../../src/broker.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { EnqueueError, isEddyError } from "../../../src/errors.ts";
+import type { LogSink } from "../../../src/log.ts";
+import type { DrainFunction } from "../../../src/partitions/drains.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { Producer } from "../../../src/producer/producer.ts";
+import {
+  type BudgetOptions,
+  type DrainReport,
+  type HostOptions,
+  hostedDrain,
+} from "../../../src/worker/drain/drain.ts";
+import { launchWorker, type RunningWorker } from "../../../src/worker/worker.ts";
+import { withQuickStop } from "../../deno/deploy.ts";
+import { DRAIN_MS, type DrainOptions } from "../host.ts";
+import { BackgroundDrains } from "./background_drains.ts";
+import type { SharedConnection } from "./connections.ts";
+import { hostVariable } from "./detect.ts";
+
+export class Session {
+  readonly ports: { readonly broker: Broker; readonly platform: Platform };
+  producer: Producer;
+  /** The long-lived worker, once it has started. */
+  running: RunningWorker | undefined;
+  readonly #connection: SharedConnection;
+  readonly #definition: () => WorkerDefinition;
+  readonly #costs: BudgetOptions;
+  readonly #log: LogSink | undefined;
+  /** By the queues that they drain. */
+  readonly #background = new Map<string, BackgroundDrains>();
+  readonly #stop = new AbortController();
+  readonly #drains = new Set<Promise<DrainReport>>();
+  /** The producer's pending calls, each with its `onClose`. */
+  readonly #calls = new Map<Promise<unknown>, (() => void) | undefined>();
+  #starting: Promise<RunningWorker> | undefined;
+
+  constructor(
+    connection: SharedConnection,
+    platform: Platform,
+    definition: () => WorkerDefinition,
+    costs: BudgetOptions,
+    log?: LogSink,
+  ) {
+    this.#connection = connection;
+    this.#definition = definition;
+    this.#costs = costs;
+    this.#log = log;
+    this.ports = { broker: connection.broker, platform };
+    this.producer = new Producer({ ...this.ports, log: this.#log });
+  }
+
+  get stopping(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  async produce<T>(work: (producer: Producer) => Promise<T>, onClose?: () => void): Promise<T> {
+    const call = work(this.producer);
+    this.#calls.set(call, onClose);
+    try {
+      return await call;
+    } catch (error) {
+      const cause = error instanceof EnqueueError ? error.cause : error;
+      if (isEddyError(cause) && cause.code === "broker-refused") this.reopen();
+      throw error;
+    } finally {
+      this.#calls.delete(call);
+    }
+  }
+
+  /**
+   * Call when a refusal has been reported. A queue that has seen the broker lose data refuses all further
+   * calls. Opening it again checks the broker anew, so a cause that remains is still refused.
+   */
+  reopen(): void {
+    this.producer = new Producer({ ...this.ports, log: this.#log });
+  }
+
+  async drain(
+    options: DrainOptions,
+    hostOptions: HostOptions = {},
+    via: DrainFunction = hostedDrain,
+  ): Promise<DrainReport> {
+    const isOnDeploy = hostVariable("DENO_TIMELINE") !== undefined;
+    const definition = isOnDeploy ? withQuickStop(this.#definition()) : this.#definition();
+    const budget = { ...this.#costs, ...options.budget, maxMs: options.budget?.maxMs ?? DRAIN_MS };
+    const signal = options.signal ? AbortSignal.any([options.signal, this.stopping]) : this.stopping;
+    // Elsewhere the signals belong to the app: a listener would keep its server from ending.
+    const forget = isOnDeploy ? this.ports.platform.onStop((reason) => this.#stop.abort(reason)) : undefined;
+    const draining = via(definition, { ...options, ...this.ports, budget, signal }, hostOptions);
+    this.#drains.add(draining);
+    try {
+      return await draining;
+    } finally {
+      this.#drains.delete(draining);
+      forget?.();
+    }
+  }
+
+  async drainInBackground({ budget, queues }: DrainOptions, via?: DrainFunction): Promise<void> {
+    const names = queues ?? this.#definition().queues.map(({ handler }) => handler.queue.name);
+    const key = [...new Set(names)].sort().join();
+    const shared = this.#background.get(key) ?? new BackgroundDrains(() => this.ports.platform.now());
+    this.#background.set(key, shared);
+    await shared.request(budget?.maxMs ?? DRAIN_MS, async (maxMs, onStart) => {
+      if (this.stopping.aborted || this.running !== undefined) return;
+      const hostOptions = { onStart, countsLeft: false, isBackground: true };
+      await this.drain({ budget: { ...budget, maxMs }, queues }, hostOptions, via);
+    });
+  }
+
+  async start(definition: WorkerDefinition): Promise<RunningWorker> {
+    const { workers } = this.#connection;
+    const names = definition.queues.map(({ handler }) => handler.queue.name);
+    const replaced = names.map((name) => stop(workers.get(name), "it was started again"));
+    const starting = Promise.all(replaced).then(() => launchWorker(definition, this.ports));
+    for (const name of names) workers.set(name, starting);
+    this.#starting = starting;
+    const running = await starting;
+    this.running = running;
+    void Promise.allSettled([running.done]).then(() => {
+      if (this.running === running) this.running = undefined;
+    });
+    return running;
+  }
+
+  async close(): Promise<void> {
+    const reason = "the jobs were closed";
+    this.#stop.abort(reason);
+    await Promise.allSettled([...this.#drains, stop(this.#starting, reason)]);
+    for (const onClose of this.#calls.values()) onClose?.();
+    await Promise.allSettled(this.#calls.keys());
+    await this.#connection.release();
+  }
+}
+
+/** Never rejects: the caller of `start` has the worker's errors. */
+async function stop(worker: Promise<RunningWorker> | undefined, reason: string): Promise<void> {
+  await worker?.then((running) => running.stop(reason)).catch(() => {});
+}

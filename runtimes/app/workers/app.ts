@@ -1,0 +1,45 @@
+/**
+ * The parts that both builds of `eddy/app` for Workers share: `workers.ts`, and `workers_nats.ts`.
+ *
+ * @module
+ */
+import type { Broker } from "../../../src/broker.ts";
+import { InvalidOptionError } from "../../../src/errors.ts";
+import { dashboard as files } from "../../../src/http/dashboard/mod.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { connectRedisOverHttp } from "../../brokers/redis_over_http.ts";
+import type { BrokerSpec } from "../../brokers/spec.ts";
+import type { Jobs } from "../app_jobs.ts";
+import type { DashboardOptions } from "../dashboard_route.ts";
+import type { JobsOptions } from "../options.ts";
+import { routeWithFiles } from "./dashboard.ts";
+import type { ConnectUrl } from "./host.ts";
+import { partsOf, workersJobs } from "./jobs.ts";
+import { createQueueObject } from "./object.ts";
+import type { ChooseRehearsed } from "./rehearsal/rehearse.ts";
+import type { OpenRehearsed } from "./rehearsal/stage.ts";
+
+export function appJobs(options: JobsOptions, connectUrl: ConnectUrl, choose: ChooseRehearsed): Jobs {
+  const jobs = workersJobs(options, connectUrl, choose);
+  return Object.assign(jobs, {
+    dashboard: (given: DashboardOptions = {}) =>
+      partsOf(jobs).waking.route(routeWithFiles(jobs, files, given)),
+    QueueObject: createQueueObject(jobs),
+  });
+}
+
+/** Opens Redis over HTTP, and refuses other brokers. Their adapters would be in every Worker's bundle. */
+export async function connectOverHttp(spec: BrokerSpec, platform: Platform): Promise<Broker> {
+  if (spec.kind === "redis") return await connectRedisOverHttp(spec, platform);
+  throw new InvalidOptionError(
+    "This Worker has no usable broker. Bind QueueObject as EDDY_QUEUE and leave out EDDY_BROKER, " +
+      "set UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN, set EDDY_BROKER to an https:// (Redis) " +
+      "or wss:// (NATS) URL, or pass a function as broker",
+  );
+}
+
+/** Loads the adapter as `connectOverHttp` does, so that Workers with other brokers never run it. */
+export const openRehearsedRedis: OpenRehearsed = async (stage, platform) => {
+  const { rehearsedRedis } = await import("./rehearsal/redis_replies.ts");
+  return await connectOverHttp({ kind: "redis", ...rehearsedRedis(stage) }, platform);
+};

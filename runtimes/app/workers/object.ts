@@ -1,0 +1,87 @@
+/**
+ * The Durable Object of a Worker's jobs.
+ *
+ * @module
+ */
+
+import type { OutboxBatch } from "../../../adapters/sqlite/outbox.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { isScratchName } from "../../../src/diagnostics.ts";
+import { definitionIn } from "../../../src/partitions/definition.ts";
+import { consoleLog } from "../../platform/workers/console_log.ts";
+import type {
+  FollowUpReceiver,
+  ObjectAnswer,
+  ObjectCall,
+  QueueObjectStub,
+} from "../../workers/objects/protocol.ts";
+import { type QueueObjectOptions, queueObject } from "../../workers/objects/queue_object.ts";
+import type { ObjectContext, ObjectId, ObjectInstance, ObjectNamespace } from "../../workers/types.ts";
+import type { ObjectClass } from "../host.ts";
+import type { BaseJobs } from "../jobs.ts";
+import type { Settings } from "../options.ts";
+import { objectPrefix, type Variables } from "../partition_options.ts";
+import { unservedQueueCheck } from "../unlisted_handlers.ts";
+import { partsOf } from "./jobs.ts";
+
+/**
+ * Returns the class of the Durable Object that keeps and runs a queue's jobs. Bind a subclass as
+ * `EDDY_QUEUE`.
+ */
+export function createQueueObject(jobs: BaseJobs): ObjectClass {
+  const { settings } = partsOf(jobs);
+  const options = { ...objectOptions(settings), plan: settings.plan, budget: settings.budget };
+  if (!settings.hasWorker) return queueObject(options);
+  return warningObject(queueObject({ ...options, definition: settings.worker }), jobs.worker);
+}
+
+/**
+ * Lets a Durable Object find its partition. One class serves them all, so an object looks for the name that
+ * leads to its own id.
+ */
+function objectOptions({ partitions }: Settings): QueueObjectOptions<Variables> {
+  if (partitions === undefined) return {};
+  const { list, brokers } = partitions;
+  const names = list.names.filter((name) => objectPrefix(brokers[name]) !== undefined);
+  const idOf = (env: Variables, name: string, queue: string): unknown =>
+    namespaceIn(env).idFromName(objectPrefix(brokers[name]) + queue);
+  const partitionOf = (env: Variables, ownId: ObjectId, queues: readonly string[]): string | undefined =>
+    names.find((name) => queues.some((queue) => String(idOf(env, name, queue)) === String(ownId)));
+  return {
+    adapt(definition, env, ownId) {
+      const name = partitionOf(
+        env,
+        ownId,
+        definition.queues.map(({ handler }) => handler.queue.name),
+      );
+      // An object that no partition names only finishes the jobs that it has.
+      return definitionIn(list, name ?? "", { ...definition, log: definition.log ?? consoleLog });
+    },
+    objectOf(target, env, ownId, source) {
+      const name = partitionOf(env, ownId, [source]);
+      return name && namespaceIn(env).get(idOf(env, name, target));
+    },
+  };
+}
+
+function namespaceIn(env: Variables): ObjectNamespace {
+  return (env as unknown as { EDDY_QUEUE: ObjectNamespace }).EDDY_QUEUE;
+}
+
+type Receiver = new (ctx: ObjectContext, env: never) => QueueObjectStub & FollowUpReceiver & ObjectInstance;
+
+/** Makes the object warn when it receives jobs that it has no handler for. */
+function warningObject(base: ObjectClass, worker: () => WorkerDefinition): ObjectClass {
+  const check = unservedQueueCheck(worker);
+  return class extends (base as Receiver) {
+    override eddy(call: ObjectCall): Promise<ObjectAnswer> {
+      if (call.verb === "enqueue" && !isScratchName(call.queue)) check({ name: call.queue });
+      return super.eddy(call);
+    }
+
+    override eddyFollowUps(batch: OutboxBatch): Promise<ObjectAnswer> {
+      check({ name: batch.target });
+      return super.eddyFollowUps(batch);
+    }
+  };
+}

@@ -1,0 +1,12 @@
+/**
+ * `eddy/adapters/nats` on Cloudflare Workers, which the export condition `workerd` selects.
+ *
+ * @module
+ */
+import { NatsBroker as Adapter } from "../../../../adapters/nats/mod.ts";
+import { withRehearsal } from "./imported_adapters.ts";
+import { openRehearsedNats } from "./nats_replies.ts";
+
+export * from "../../../../adapters/nats/mod.ts";
+
+export const NatsBroker: typeof Adapter = withRehearsal(Adapter, openRehearsedNats);

@@ -1,0 +1,81 @@
+/**
+ * Runs one enqueue and one cron against fixed replies while a Worker starts.
+ *
+ * V8 compiles each function at its first call, which is most of the first invocation's CPU time. Cloudflare
+ * limits start-up separately, and far less tightly. A rehearsal has jobs, a handler and a broker of its own,
+ * so it calls nothing of the user's. `npm run bench -- edge` shows what it saves.
+ *
+ * @module
+ */
+import { queue } from "../../../../src/define/queue.ts";
+import type { Platform } from "../../../../src/platform.ts";
+import type { WorkersTrigger } from "../../../platform/workers/limits.ts";
+import { platformAlone } from "../../../platform/workers.ts";
+import { type InvocationOptions, Invocations } from "../../../workers/invocations.ts";
+import type { InvocationContext } from "../../../workers/types.ts";
+import { jobsOn } from "../../jobs.ts";
+import type { Settings, Variables } from "../../options.ts";
+import { variablesIn } from "../../partition_options.ts";
+import { env, namespaceOf, workersHost } from "../host.ts";
+import { importedAdapters } from "./imported_adapters.ts";
+import { type OpenRehearsed, Stage } from "./stage.ts";
+
+/** Returns the rehearsal for the broker that a URL or the variables name, if it has one. */
+export type ChooseRehearsed = (url: string | undefined, env: Variables) => OpenRehearsed | undefined;
+
+/** The brokers that were rehearsed, and whether with a cron. Partitions would repeat that work. */
+const rehearsed = new Map<OpenRehearsed, boolean>();
+
+/** Starts the rehearsals for the broker of these settings. Never throws: a failure only costs time later. */
+export function rehearse(settings: Settings, choose?: ChooseRehearsed): void {
+  const { broker, partition, hasWorker } = settings;
+  try {
+    if (!isStartingUp() || namespaceOf(settings) !== undefined) return;
+    // The user's function may not be called, but it can only create a broker that it has imported.
+    const brokers =
+      typeof broker === "function" ? importedAdapters : [choose?.(broker, variablesIn(partition, env))];
+    for (const open of brokers) {
+      if (open === undefined || rehearsed.get(open) === true || rehearsed.get(open) === hasWorker) continue;
+      rehearsed.set(open, hasWorker);
+      perform(open, hasWorker).catch(() => {});
+    }
+  } catch {
+    // The first invocation reports what is wrong with the variables.
+  }
+}
+
+/**
+ * True in workerd's global scope, the only place that refuses random values. Anywhere else, such as in a
+ * request, under `vite dev` or in a test, a rehearsal would only add work.
+ */
+function isStartingUp(): boolean {
+  try {
+    crypto.getRandomValues(new Uint8Array(1));
+    return false;
+  } catch {
+    return true;
+  }
+}
+
+async function perform(open: OpenRehearsed, hasCron: boolean): Promise<void> {
+  // The user's modules finish first, unless they await. So a rehearsal must change nothing that they use.
+  await undefined;
+  const stage = new Stage();
+  class Confined extends Invocations<Variables> {
+    constructor(options: InvocationOptions<Variables>) {
+      super({ ...options, log() {} });
+    }
+
+    override platform(_: InvocationContext, trigger: WorkersTrigger): Platform {
+      return stage.confine(platformAlone({ ctx: { waitUntil() {} }, trigger }));
+    }
+  }
+  const handled = queue("rehearsal").handle(() => {});
+  const { jobs } = jobsOn(
+    (settings) => workersHost(settings, async (_, __, platform) => await open(stage, platform), Confined),
+    { queues: [handled], broker: "rehearsal" },
+    () => undefined,
+  );
+  await jobs.enqueue(handled, { text: "" });
+  if (hasCron) await jobs.scheduled();
+}

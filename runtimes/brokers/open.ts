@@ -1,0 +1,131 @@
+/**
+ * Opening a broker from its description.
+ *
+ * @module
+ */
+
+import { readFile } from "node:fs/promises";
+import type { SqlSource } from "../../adapters/sqlite/mod.ts";
+import type { Broker } from "../../src/broker.ts";
+import { InvalidOptionError } from "../../src/errors.ts";
+import type { Platform } from "../../src/platform.ts";
+import { assertImported, refuseMissingPackage } from "../platform/shared/missing_package.ts";
+import { connectRedisOverHttp } from "./redis_over_http.ts";
+import type { BrokerSpec, OneNodeSpec } from "./spec.ts";
+
+/** Loads the runtime's driver for a SQLite file. */
+type OpenSqlite = (file: string) => Promise<SqlSource>;
+
+/**
+ * Creates the connection that a description names. Loads only that broker's adapter, and does no I/O yet.
+ *
+ * @param onWarning receives what the broker could not check about its engine. Prints to standard error by
+ * default.
+ */
+export type OpenBroker = (
+  spec: BrokerSpec | OneNodeSpec,
+  platform: Platform,
+  onWarning?: (text: string) => void,
+) => Promise<Broker>;
+
+/** Returns the `openBroker` of a runtime, which opens SQLite files with `sqlite`. */
+export function openBrokerWith(sqlite: OpenSqlite): OpenBroker {
+  return (spec, platform, onWarning = (text) => console.error(text)) =>
+    connectBroker(spec, { platform, sqlite }, onWarning);
+}
+
+/**
+ * Creates the broker that a description names. Loads only that broker's adapter, and does no I/O yet.
+ *
+ * @param onWarning receives what the broker could not check about its engine.
+ */
+export async function connectBroker(
+  spec: BrokerSpec | OneNodeSpec,
+  shell: { readonly platform: Platform; readonly sqlite: OpenSqlite },
+  onWarning: (text: string) => void,
+): Promise<Broker> {
+  const { platform } = shell;
+  // Bundlers accept the import of a missing package only if it is dynamic and stands in a `try` block.
+  switch (spec.kind) {
+    case "memory": {
+      const { MemoryBroker } = await import("../../adapters/memory.ts");
+      return new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
+    }
+    case "sqlite": {
+      const { SqliteBroker } = await import("../../adapters/sqlite/mod.ts");
+      return new SqliteBroker({
+        database: await shell.sqlite(spec.file),
+        wallNow: () => platform.wallNow(),
+      });
+    }
+    case "redis":
+      return await connectRedisOverHttp(spec, platform, onWarning);
+    case "redis-tcp":
+      try {
+        const library = await import("@redis/client");
+        assertImported("@redis/client", library.createClient);
+        const { TcpBroker } = await import("../../adapters/redis/tcp/broker.ts");
+        const { kind: _, ...options } = spec;
+        return new TcpBroker(library, { ...options, onWarning });
+      } catch (error) {
+        return refuseMissingPackage("@redis/client", error, platform.name);
+      }
+    case "postgres":
+      try {
+        const { PostgresBroker } = await import("../../adapters/postgres/mod.ts");
+        const { replaceableClient } = await import("../../adapters/postgres/own_pool.ts");
+        const { default: postgres } = await import("postgres");
+        assertImported("postgres", postgres);
+        // The client would send this parameter to the server.
+        const url = spec.url.replace(/(?<=[?&])listen=\w+&?/g, "");
+        const isPolling = /[?&]listen=false\b/.test(spec.url);
+        const client = replaceableClient(() =>
+          postgres(url, { onnotice: ({ message = "" }) => onWarning(`Postgres: ${message}`) }),
+        );
+        return new PostgresBroker({
+          client,
+          endsClient: true,
+          onWarning,
+          ...(isPolling && { listen: false }),
+        });
+      } catch (error) {
+        return refuseMissingPackage("postgres", error, platform.name);
+      }
+    case "rabbitmq":
+      try {
+        const { AMQPClient } = await import("@cloudamqp/amqp-client");
+        assertImported("@cloudamqp/amqp-client", AMQPClient);
+        const { BaseRabbitMqBroker } = await import("../../adapters/rabbitmq/broker.ts");
+        return new BaseRabbitMqBroker(AMQPClient, { url: spec.url });
+      } catch (error) {
+        return refuseMissingPackage("@cloudamqp/amqp-client", error, platform.name);
+      }
+    case "nats":
+      try {
+        const library = await import("nats.ws");
+        assertImported("nats.ws", library.connect);
+        const { BaseNatsBroker } = await import("../../adapters/nats/broker.ts");
+        const { connectNats } = await import("./nats_over_websocket.ts");
+        return await connectNats(spec, platform, {
+          create: (options) => new BaseNatsBroker(library, options),
+          readCredentialsFile,
+          onWarning,
+        });
+      } catch (error) {
+        return refuseMissingPackage("nats.ws", error, platform.name);
+      }
+  }
+}
+
+async function readCredentialsFile(path: string): Promise<string> {
+  try {
+    return await readFile(path, "utf8");
+  } catch (error) {
+    const { code, name } = error as { code?: string; name?: string };
+    // Deno's error names the file and the missing permission.
+    if (name === "NotCapable") throw error;
+    throw new InvalidOptionError(
+      `Invalid EDDY_NATS_CREDS: the file cannot be read (${code ?? "no code"}). Set it to the path of a credentials file, or to its text`,
+    );
+  }
+}

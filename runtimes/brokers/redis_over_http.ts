@@ -1,0 +1,24 @@
+/**
+ * Opens Redis over HTTP from its description. Unlike `open.ts`, it also loads on Cloudflare Workers.
+ *
+ * @module
+ */
+import type { Broker } from "../../src/broker.ts";
+import type { Platform } from "../../src/platform.ts";
+import { assertImported, refuseMissingPackage } from "../platform/shared/missing_package.ts";
+import type { BrokerSpec } from "./spec.ts";
+
+export async function connectRedisOverHttp(
+  { kind: _, ...options }: Extract<BrokerSpec, { kind: "redis" }>,
+  platform: Platform,
+  onWarning?: (text: string) => void,
+): Promise<Broker> {
+  try {
+    const { Redis } = await import("@upstash/redis");
+    assertImported("@upstash/redis", Redis);
+    const { HttpBroker } = await import("../../adapters/redis/http_broker.ts");
+    return new HttpBroker(Redis, { ...options, ...(onWarning && { onWarning }) });
+  } catch (error) {
+    return refuseMissingPackage("@upstash/redis", error, platform.name);
+  }
+}

@@ -1,0 +1,409 @@
+/**
+ * Chooses a command's broker from its `--broker` flag and the environment. Opens no connection.
+ *
+ * @module
+ */
+
+import type { RedisSource, RedisSources } from "../../adapters/redis/sources.ts";
+import {
+  originOf,
+  readAddress,
+  splitHosts,
+  takeOnEvictions,
+  takeParameter,
+} from "../../adapters/redis/tcp/address.ts";
+import { InvalidOptionError } from "../../src/errors.ts";
+import { didYouMean, isPlain, LONGEST_TIMER_MS, nearest } from "../../src/util/validate.ts";
+
+/** The kind of a broker, and how to reach it. */
+export type BrokerSpec =
+  | { readonly kind: "memory" }
+  | { readonly kind: "sqlite"; readonly file: string }
+  | {
+      readonly kind: "redis";
+      readonly url: string;
+      readonly token: string;
+      readonly sources?: RedisSources;
+      readonly onEvictions?: "refuse" | "ignore";
+      readonly prefix?: string;
+    }
+  | { readonly kind: "redis-tcp"; readonly url: string; readonly sources?: RedisSources }
+  | { readonly kind: "postgres"; readonly url: string }
+  | { readonly kind: "rabbitmq"; readonly url: string }
+  | NatsSpec;
+
+export interface NatsSpec {
+  readonly kind: "nats";
+  /** The WebSocket addresses of one or several nodes of a cluster. */
+  readonly urls: readonly string[];
+  /** @deprecated Use `urls`. This is the first of them. */
+  readonly url?: string;
+  /** The beginning of the streams' names, and in lower case that of the subjects. */
+  readonly prefix?: string;
+  /** How new streams are stored. */
+  readonly storage?: "file" | "memory";
+  /** The time limit for connecting to one server, in milliseconds. */
+  readonly connectTimeoutMs?: number;
+  /** The number of nodes that store each new queue. */
+  readonly replicas?: number;
+  /** The size of each new stream, in bytes. */
+  readonly maxBytes?: number;
+  /** True to keep a record of each enqueued job, so that it can be cancelled before it starts. */
+  readonly index?: boolean;
+  readonly login: NatsLogin;
+}
+
+/** @deprecated Use {@linkcode NatsSpec}, which has `urls`. */
+export type OneNodeSpec = Omit<NatsSpec, "urls"> & { readonly url: string };
+
+/** A broker as {@linkcode chooseBroker} returns it. */
+type ChosenBroker = Exclude<BrokerSpec, NatsSpec> | (NatsSpec & OneNodeSpec);
+
+/** Returns the addresses of the NATS nodes. */
+export function natsUrls(spec: NatsSpec | OneNodeSpec): readonly string[] {
+  return "urls" in spec ? spec.urls : [spec.url];
+}
+
+/** A NATS login: a token, a user, an nkey, a credentials file, or nothing. */
+export interface NatsLogin {
+  readonly token?: string;
+  readonly user?: string;
+  readonly password?: string;
+  /** The seed of a user's nkey. */
+  readonly nkeySeed?: string;
+  /** The path of a credentials file. */
+  readonly credentialsFile?: string;
+  /** The text of a credentials file. */
+  readonly credentials?: string;
+}
+
+/** The broker if neither a flag nor a variable names one. */
+export const DEFAULT_BROKER = "sqlite:eddy.sqlite";
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+/** The broker's URL, or a variable for its login, cannot be used. */
+export class UnusableBroker extends InvalidOptionError {
+  /** Where the wrong value is. A missing token is always a fault of the environment. */
+  readonly at: "flag" | "environment";
+
+  constructor(message: string, at: "flag" | "environment") {
+    super(message);
+    this.at = at;
+  }
+}
+
+/** Throws the error for a broker's URL. `fix` is a sentence without its full stop. */
+type Refuse = (fault: string, fix: string) => never;
+
+/** Reads a NATS URL and the variables of its login. */
+export type ReadNats = (text: string, env: Env, refuse: Refuse) => ChosenBroker;
+
+/**
+ * Returns the broker that the flag names, else `EDDY_BROKER`, else `UPSTASH_REDIS_REST_URL`, else
+ * {@linkcode DEFAULT_BROKER}. A deployed function on Vercel cannot write that file, so it uses
+ * `KV_REST_API_URL` instead. An empty variable counts as not set.
+ *
+ * @throws {UnusableBroker} without the URL, which may contain credentials.
+ */
+export function chooseBroker(flag: string | undefined, env: Env): ChosenBroker {
+  return chooseBrokerWith(natsSpec, flag, env);
+}
+
+/** Like {@linkcode chooseBroker}. A Worker without NATS passes a refusal, and bundles nothing of NATS. */
+export function chooseBrokerWith(readNats: ReadNats, flag: string | undefined, env: Env): ChosenBroker {
+  const upstashUrl = env.UPSTASH_REDIS_REST_URL || undefined;
+  const upstashToken = env.UPSTASH_REDIS_REST_TOKEN || undefined;
+  const eddyToken = env.EDDY_BROKER_TOKEN || undefined;
+  const named = flag ?? (env.EDDY_BROKER || undefined);
+  if (named === undefined && upstashUrl !== undefined) {
+    const refuse: Refuse = refusing("UPSTASH_REDIS_REST_URL");
+    return overHttp(upstashUrl, upstashToken ?? eddyToken, "UPSTASH_REDIS_REST_TOKEN", refuse);
+  }
+  const vercel = vercelRedis(env);
+  if (named === undefined && vercel?.isDeployed)
+    return overHttp(vercel.url, vercel.token ?? eddyToken, "KV_REST_API_TOKEN", refusing("KV_REST_API_URL"));
+  const refuse: Refuse = refusing(flag === undefined ? "EDDY_BROKER" : "--broker");
+  const text = named ?? DEFAULT_BROKER;
+  if (text === "memory:" || text === "memory") return { kind: "memory" };
+  if (text.startsWith("sqlite:")) {
+    const file = text.slice("sqlite:".length);
+    if (file === "") refuse("the file is missing", "Write sqlite:FILE");
+    // SQLite does not read these as the name of a file.
+    if (file === ":memory:" || file.startsWith("file:")) {
+      refuse("expected the path of a file", "Write sqlite:FILE, or memory: to keep nothing");
+    }
+    return { kind: "sqlite", file };
+  }
+  if (/^https?:/i.test(text)) {
+    // Upstash's token is only sent to Upstash's URL.
+    const same = upstashUrl !== undefined && sameUrl(upstashUrl, text);
+    const vercelToken = vercel !== undefined && sameUrl(vercel.url, text) ? vercel.token : undefined;
+    const token = eddyToken ?? (same ? upstashToken : undefined) ?? vercelToken;
+    return overHttp(text, token, "EDDY_BROKER_TOKEN", refuse);
+  }
+  if (/^postgres(?:ql)?:/i.test(text)) {
+    if (!URL.canParse(text)) refuse("malformed URL", "Write postgres://USER@HOST/DATABASE");
+    const listen = new URL(text).searchParams.get("listen") ?? "true";
+    if (listen !== "true" && listen !== "false")
+      refuse("unknown value of listen", "Use ?listen=false to poll");
+    return { kind: "postgres", url: text };
+  }
+  if (/^amqps?:/i.test(text)) {
+    if (!/^amqps?:\/\//i.test(text) || !URL.canParse(text)) {
+      refuse("malformed URL", "Write amqp://HOST or amqps://HOST");
+    }
+    return { kind: "rabbitmq", url: text };
+  }
+  if (/^rediss?[:+]/i.test(text)) return overTcp(text, refuse);
+  if (/^wss?:/i.test(text)) return readNats(text, env, refuse);
+  if (/^nats:/i.test(text)) {
+    refuse(
+      "Eddy connects to NATS over WebSocket",
+      "Use the address of the server's WebSocket listener: ws://HOST:PORT or wss://HOST",
+    );
+  }
+  if (/^[\w./-]+\.(?:sqlite3?|db)$/.test(text))
+    refuse("unknown kind of broker", `Did you mean sqlite:${text}?`);
+  refuse(
+    "unknown kind of broker",
+    "Use sqlite:FILE, memory:, postgres://, redis://, https:// (Redis), wss:// (NATS) or amqp:// (RabbitMQ)",
+  );
+}
+
+/** Returns the database that Vercel's Upstash integration names, if any. */
+function vercelRedis(env: Env): { url: string; token: string | undefined; isDeployed: boolean } | undefined {
+  // Deno would ask for the permission to read more variables.
+  if ("Deno" in globalThis || !env.KV_REST_API_URL) return undefined;
+  // Builds and pulled `.env` files have no region, and `vercel dev` has `dev1`.
+  const isDeployed = Boolean(env.VERCEL_REGION) && env.VERCEL_REGION !== "dev1";
+  return { url: env.KV_REST_API_URL, token: env.KV_REST_API_TOKEN || undefined, isDeployed };
+}
+
+function refuseParameter(name: string, value: string, known: readonly string[], refuse: Refuse): never {
+  // A name without a value could be a token.
+  const shown = value !== "" && isPlain(name) ? `"${name}" ` : "";
+  return refuse(`unknown parameter ${shown}in the URL`, didYouMean(name, known));
+}
+
+const REDIS_PARAMETERS = ["prefix", "onEvictions", "source", "format", "takeFrom"];
+
+function overHttp(text: string, token: string | undefined, variable: string, refuse: Refuse): ChosenBroker {
+  let url: URL;
+  try {
+    url = new URL(text);
+  } catch {
+    refuse("malformed URL", "Write https://HOST or http://HOST:PORT");
+  }
+  if (url.username !== "" || url.password !== "") {
+    refuse("the URL contains credentials", `Put the token into ${variable} instead`);
+  }
+  if (token === undefined) {
+    const nats = variable === "EDDY_BROKER_TOKEN" ? ". For NATS, use a ws:// or wss:// URL" : "";
+    throw new UnusableBroker(`Missing ${variable}: Redis over HTTP needs a token${nats}`, "environment");
+  }
+  const sources = takeSources(url.searchParams, refuse);
+  const onEvictions = takeOnEvictions(url.searchParams, refuse);
+  const prefix = takeParameter(url.searchParams, "prefix");
+  for (const [name, value] of url.searchParams) refuseParameter(name, value, REDIS_PARAMETERS, refuse);
+  const settings = {
+    ...(sources && { sources }),
+    ...(onEvictions && { onEvictions }),
+    ...(prefix !== undefined && { prefix }),
+  };
+  return { kind: "redis", url: url.href.replace(/\/$/, ""), token, ...settings };
+}
+
+function overTcp(text: string, refuse: Refuse): ChosenBroker {
+  // The class URL cannot read several hosts.
+  const [query = ""] = /\?[^#]*/.exec(text) ?? [];
+  const params = new URLSearchParams(query);
+  const sources = takeSources(params, refuse);
+  const url = sources ? text.replace(query, params.size > 0 ? `?${params}` : "") : text;
+  readAddress(url, refuse);
+  return { kind: "redis-tcp", url, ...(sources && { sources }) };
+}
+
+/**
+ * Removes the parameters `source=QUEUE:LIST` from a URL, and returns what they say. `format` and `takeFrom`
+ * belong to the source before them. A QUEUE with a colon stands in braces, because a LIST may have colons too.
+ */
+function takeSources(params: URLSearchParams, refuse: Refuse): RedisSources | undefined {
+  const sources = new Map<string, RedisSource>();
+  let queue = "";
+  for (const [name, value] of [...params]) {
+    if (name === "source") {
+      const [, named = "", list = ""] =
+        /^([\w.-]+|\{[\w.:-]+\}):(.+)$/.exec(value) ?? refuse("malformed source", "Write ?source=QUEUE:LIST");
+      queue = named.replace(/[{}]/g, "");
+      sources.set(queue, { list });
+    } else if (name === "format" || name === "takeFrom") {
+      const source =
+        sources.get(queue) ?? refuse(`${name} without a source`, "Write ?source=QUEUE:LIST first");
+      if (name === "format" && value !== "utopia")
+        refuse("unknown format", "Use format=utopia, or no format");
+      if (name === "takeFrom" && value !== "left" && value !== "right")
+        refuse("unknown takeFrom", "Use takeFrom=left or takeFrom=right");
+      sources.set(queue, { ...source, [name]: value });
+    } else continue;
+    params.delete(name, value);
+  }
+  return sources.size === 0 ? undefined : Object.fromEntries(sources);
+}
+
+/** The parameters of a NATS URL. Each returns its setting, or undefined if the text is no valid value. */
+const NATS_PARAMETERS: Readonly<Record<string, [read: (text: string) => unknown, fix: string]>> = {
+  prefix: [(text) => /^[\w-]{1,60}$/.exec(text)?.[0], "Use 1 to 60 characters of A-Z a-z 0-9 _ -"],
+  replicas: [(text) => wholeIn(text, 1, 5), "Use a number from 1 to 5, such as ?replicas=3"],
+  maxBytes: [
+    (text) => wholeIn(text, 1024, Number.MAX_SAFE_INTEGER),
+    "Use a number of bytes from 1024, such as ?maxBytes=100000000",
+  ],
+  storage: [(text) => /^(?:file|memory)$/.exec(text)?.[0], "Use ?storage=file or ?storage=memory"],
+  index: [
+    (text) => (/^(?:true|false)$/.test(text) ? text === "true" : undefined),
+    "Use ?index=true or ?index=false",
+  ],
+  connectTimeoutMs: [
+    (text) => wholeIn(text, 1, LONGEST_TIMER_MS),
+    "Use a number of milliseconds, such as ?connectTimeoutMs=5000",
+  ],
+};
+
+function wholeIn(text: string, from: number, to: number): number | undefined {
+  return /^\d+$/.test(text) && Number(text) >= from && Number(text) <= to ? Number(text) : undefined;
+}
+
+/** Reads addresses that are separated by commas. Eddy's parameters in any of them hold for all. */
+export function natsSpec(text: string, env: Env, refuse: Refuse): ChosenBroker {
+  const nodes = text.split(/\s*,\s*(?=wss?:)/i).map((one) => webSocketUrl(one, refuse));
+  const known = Object.keys(NATS_PARAMETERS);
+  const settings: Record<string, unknown> = {};
+  for (const [name, value] of nodes.flatMap(({ searchParams }) => [...searchParams])) {
+    if (nearest(name, known) === undefined) continue;
+    if (!known.includes(name)) refuseParameter(name, value, known, refuse);
+    const [read, fix] = NATS_PARAMETERS[name] as (typeof NATS_PARAMETERS)[string];
+    const setting = read(value) ?? refuse(`${name}=${value.slice(0, 20)}`, fix);
+    if ((settings[name] ?? setting) !== setting) refuse(`${name} has two values`, "Remove one of them");
+    settings[name] = setting;
+  }
+  const urls = nodes.map((node) => withoutParameters(node, known));
+  return { kind: "nats", urls, url: urls[0] as string, ...settings, login: natsLogin(env) };
+}
+
+/** The other parameters keep their exact text, which a proxy may have signed. */
+function withoutParameters({ origin, pathname, search }: URL, names: readonly string[]): string {
+  const isOther = (part: string): boolean => !names.some((name) => new URLSearchParams(part).has(name));
+  const query = search.slice(1).split("&").filter(isOther).join("&");
+  return query === "" ? (origin + pathname).replace(/\/$/, "") : `${origin}${pathname}?${query}`;
+}
+
+function webSocketUrl(text: string, refuse: Refuse): URL {
+  let url: URL;
+  try {
+    url = new URL(text);
+  } catch {
+    refuse("malformed URL", "Write wss://HOST or ws://HOST:PORT. Separate several with commas");
+  }
+  if (url.username !== "" || url.password !== "") {
+    refuse("the URL contains credentials", "Put them into EDDY_NATS_USER and EDDY_NATS_PASSWORD instead");
+  }
+  if (url.hash !== "") refuse("the URL has a fragment (#…)", "Remove the fragment");
+  return url;
+}
+
+/** Returns the first login that is set: a credentials file, an nkey, a user, or a token. */
+function natsLogin(env: Env): NatsLogin {
+  const credentials = env.EDDY_NATS_CREDS || undefined;
+  const nkeySeed = env.EDDY_BROKER_NKEY_SEED || undefined;
+  const user = env.EDDY_NATS_USER || undefined;
+  const password = env.EDDY_NATS_PASSWORD || undefined;
+  const token = env.EDDY_BROKER_TOKEN || undefined;
+  // Edge hosts have no files, so the variable may have the text itself. Its markers are lines of dashes.
+  if (credentials !== undefined)
+    return /---\s*BEGIN/.test(credentials) ? { credentials } : { credentialsFile: credentials };
+  if (nkeySeed === undefined && user === undefined && password !== undefined) {
+    throw new UnusableBroker("Missing EDDY_NATS_USER: EDDY_NATS_PASSWORD is set without it", "environment");
+  }
+  const used =
+    nkeySeed !== undefined
+      ? { EDDY_BROKER_NKEY_SEED: nkeySeed }
+      : user === undefined
+        ? { EDDY_BROKER_TOKEN: token }
+        : { EDDY_NATS_USER: user, EDDY_NATS_PASSWORD: password };
+  for (const [variable, value] of Object.entries(used)) {
+    if (value === undefined || value === value.trim()) continue;
+    throw new UnusableBroker(
+      `Invalid ${variable}: it begins or ends with white space. Remove that`,
+      "environment",
+    );
+  }
+  if (nkeySeed !== undefined) return { nkeySeed };
+  if (user !== undefined) return { user, password: password ?? "" };
+  return token === undefined ? {} : { token };
+}
+
+/** Returns the message for a login that the NATS server refused. It names the variables to change. */
+export function loginRefused(spec: NatsSpec): string {
+  const [refused, fix] = loginFault(spec.login);
+  return `Cannot log in at ${describeBroker(spec)}: the server refused ${refused}. ${fix}`;
+}
+
+const USER_LOGINS = "EDDY_NATS_CREDS, or EDDY_BROKER_NKEY_SEED, or EDDY_NATS_USER and EDDY_NATS_PASSWORD";
+
+function loginFault(login: NatsLogin): [refused: string, fix: string] {
+  const { token, user, password, nkeySeed, credentialsFile, credentials } = login;
+  if ((credentialsFile ?? credentials) !== undefined) {
+    return ["the credentials in EDDY_NATS_CREDS", "Set it to the credentials file of another user"];
+  }
+  if (nkeySeed !== undefined)
+    return ["EDDY_BROKER_NKEY_SEED", "Set it to the seed of a user that the server knows"];
+  if (user !== undefined && password === "") {
+    return ["EDDY_NATS_USER without a password", "Set EDDY_NATS_PASSWORD"];
+  }
+  if (user !== undefined)
+    return ["EDDY_NATS_USER and EDDY_NATS_PASSWORD", "Set them to a user that the server knows"];
+  if (token !== undefined) return ["EDDY_BROKER_TOKEN", `Correct it, or set ${USER_LOGINS}`];
+  return ["a connection without a login", `Set ${USER_LOGINS}, or EDDY_BROKER_TOKEN`];
+}
+
+/** True if the URLs are the same up to their parameters. */
+function sameUrl(a: string, b: string): boolean {
+  try {
+    return new URL("?", a).href === new URL("?", b).href;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns a broker as text that is safe to show: without credentials or parameters. */
+export function describeBroker(spec: BrokerSpec | OneNodeSpec): string {
+  switch (spec.kind) {
+    case "memory":
+      return "memory:";
+    case "sqlite":
+      return `sqlite:${spec.file}`;
+    case "redis":
+      return new URL(spec.url).origin;
+    case "redis-tcp": {
+      const { pathname } = new URL(splitHosts(spec.url)[0] as string);
+      return `${originOf(spec.url)}${/^\/\d+$/.test(pathname) ? pathname : ""}`;
+    }
+    case "postgres":
+      return `postgres://${new URL(spec.url).host}`;
+    case "rabbitmq":
+      return `amqp://${new URL(spec.url).host}`;
+    case "nats":
+      return natsUrls(spec)
+        .map((url) => new URL(url).origin)
+        .join(",");
+  }
+}
+
+/** Returns the `Refuse` for a URL that came from this flag or variable. */
+function refusing(source: string): Refuse {
+  return (fault, fix) => {
+    const at = source === "--broker" ? "flag" : "environment";
+    throw new UnusableBroker(`Invalid ${source}: ${fault}. ${fix}`, at);
+  };
+}

@@ -1,0 +1,40 @@
+/**
+ * Log lines on the console.
+ *
+ * @module
+ */
+import { boundedJson } from "../../../src/define/json.ts";
+import type { LogLevel, LogSink } from "../../../src/log.ts";
+
+/** Prints each log line to the console, as JSON. */
+export const consoleLog: LogSink = (level, message, fields) => {
+  console[level](jsonLine({ level, message }, fields));
+};
+
+/** The fields that every log line has. */
+interface LogHead {
+  readonly time?: string;
+  readonly level: LogLevel;
+  readonly message: string;
+}
+
+/** Returns a log line as JSON. No field replaces one of the head. */
+export function jsonLine(head: LogHead, fields: Record<string, unknown>): string {
+  try {
+    return fieldJson({ ...head, ...fields, ...head }) as string;
+  } catch {
+    // A field that cannot be written, such as a cycle, must not fail the job that logged it.
+    return JSON.stringify({ ...head, fields: "could not be written" });
+  }
+}
+
+/** Returns a field of a log line as JSON. Throws if it cannot be written. */
+export function fieldJson(value: unknown): string | undefined {
+  return boundedJson(value, jsonValue);
+}
+
+/** Replaces values that JSON does not have. */
+function jsonValue(_key: string, value: unknown): unknown {
+  if (typeof value === "bigint") return value.toString();
+  return value instanceof Error ? `${value.name}: ${value.message}` : value;
+}

@@ -1,0 +1,94 @@
+/**
+ * Finds an async context in which no `AsyncLocalStorage` has a value. No runtime has a call for that, so each
+ * needs a trick. A trick is used only after a marker value has vanished in its context.
+ *
+ * @module
+ */
+import type { InContext } from "../../../src/platform.ts";
+import { captureContext } from "../../../src/util/capture_context.ts";
+import { AsyncResource, newAsyncContext, type ResourceClass } from "./async_context.ts";
+import { consoleLog } from "./console_log.ts";
+
+type Resource = InstanceType<ResourceClass>;
+type Trick = (Resource: ResourceClass) => Resource | Promise<Resource>;
+
+interface Globals {
+  readonly Deno?: {
+    readonly internal: symbol;
+    readonly [internal: symbol]: { readonly core?: { setAsyncContext?(context: undefined): void } };
+  };
+}
+
+/**
+ * The context in which Eddy was imported. It serves where no trick works, and is empty unless that import
+ * happened inside a request.
+ */
+const ofImport = /* @__PURE__ */ (() =>
+  AsyncResource && !("WebSocketPair" in globalThis) ? new AsyncResource("eddy") : undefined)();
+
+let proven: Promise<Trick | undefined> | undefined;
+let ofBun: Promise<Resource> | undefined;
+
+export async function emptyContext(marked: InContext = (run) => run()): Promise<InContext> {
+  const Resource = AsyncResource;
+  // On workerd, a context cannot be kept for a later request.
+  if (Resource === undefined || ofImport === undefined)
+    return await outsideRequests(() => marked(captureContext));
+  proven ??= prove(trickOfRuntime(), Resource);
+  const unmarked = (await (await proven)?.(Resource)) ?? ofImport;
+  const empty = await unmarked.runInAsyncScope(() => marked(() => new Resource("eddy")));
+  if ("Bun" in globalThis || "Deno" in globalThis) return (run) => empty.runInAsyncScope(run);
+  // Before Node 24, `enterWith` changes the current resource. So each call gets its own.
+  return (run) => empty.runInAsyncScope(() => new Resource("eddy")).runInAsyncScope(run);
+}
+
+/** Calls `run` in an empty context on Bun and workerd, which pass none to a timeout's listeners. */
+export function outsideRequests<T>(run: () => T): Promise<T> {
+  return new Promise((resolve) => {
+    const signal = AbortSignal.timeout(0);
+    // The signal keeps neither itself nor the process alive.
+    const hold = setInterval(() => signal, 1_000);
+    signal.addEventListener("abort", () => {
+      clearInterval(hold);
+      resolve(run());
+    });
+  });
+}
+
+function trickOfRuntime(): Trick | undefined {
+  if ("Bun" in globalThis) return (Resource) => (ofBun ??= outsideRequests(() => new Resource("eddy")));
+  const { Deno } = globalThis as unknown as Globals;
+  if (Deno === undefined) return withoutSymbols;
+  const clear = Deno[Deno.internal]?.core?.setAsyncContext;
+  // Supabase hides `internal`. A timeout would not do: Deno's event loop keeps the context of an `import()`.
+  if (clear === undefined) return undefined;
+  return (Resource) =>
+    new Resource("eddy").runInAsyncScope(() => {
+      clear(undefined);
+      return new Resource("eddy");
+    });
+}
+
+/** Node passes its context everywhere. A resource has it under symbols, beside its two ids. */
+function withoutSymbols(Resource: ResourceClass): Resource {
+  const empty = new Resource("eddy");
+  for (const key of Object.getOwnPropertySymbols(empty))
+    if (!key.description?.includes("async_id")) Reflect.set(empty, key, undefined);
+  return empty;
+}
+
+/** Returns the trick if it hides a marker. Otherwise warns. */
+async function prove(trick: Trick | undefined, Resource: ResourceClass): Promise<Trick | undefined> {
+  const marker = newAsyncContext();
+  if (trick === undefined || marker === undefined) return undefined;
+  const isHidden = await marker
+    .run(true, async () => (await trick(Resource)).runInAsyncScope(() => marker.getStore() === undefined))
+    .catch(() => false);
+  marker.disable();
+  if (isHidden) return trick;
+  const message =
+    "Cannot empty an async context on this version of the runtime, so jobs see the context in which Eddy " +
+    "was imported. Import Eddy at start-up, and not inside a request";
+  consoleLog("warn", message, {});
+  return undefined;
+}
