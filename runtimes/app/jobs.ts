@@ -5,6 +5,7 @@
  */
 
 import * as v from "valibot";
+import type { QueueName } from "../../src/define/enqueue_options.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
 import { streamPartition } from "../../src/http/partitions.ts";
@@ -22,10 +23,12 @@ import { isRecord, options, validate } from "../../src/util/validate.ts";
 import { BUDGET_LIMITS, checkedBudget, chosenQueues, QUEUE_NAMES } from "../../src/worker/drain/options.ts";
 import { consoleLog } from "../platform/shared/console_log.ts";
 import { harmless } from "../platform/workers/console_log.ts";
+import { copy, copyJob } from "./arguments.ts";
 import { type CronOptions, cronRoute } from "./cron_route.ts";
 import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
 import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
 import { NestedDrains } from "./nested_drains.ts";
+import { forOneKey } from "./one_key.ts";
 import { apiToken, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
 import type { Partitions } from "./partition_options.ts";
 import { type PartitionedHost, partitionedHost, partitionRequired } from "./partitioned_host.ts";
@@ -88,7 +91,6 @@ export interface JobsParts<Own extends Host> {
   readonly host: Own | PartitionedHost<Own>;
 }
 
-const WHOLE_QUEUE = ["counts", "clear", "redrive", "pauseQueue", "resumeQueue"] as const;
 const BACKGROUND = options({
   maxMs: BUDGET_LIMITS.maxMs,
   budget: v.optional(v.unknown()),
@@ -117,6 +119,8 @@ export function jobsOn<Own extends Host>(
   const wakingAll = waking(settings, () => seam.host ?? host);
   const worker = () => settings.worker(host.env);
   const onEnqueued = unlistedHandlerCheck(worker);
+  const owns = ({ name }: QueueName): boolean =>
+    settings.hasWorker && worker().queues.some(({ handler }) => handler.queue.name === name);
   const secret = () => {
     const found = settings.streamSecret || apiToken(host.env);
     if (found !== undefined) return found;
@@ -144,7 +148,12 @@ export function jobsOn<Own extends Host>(
     const wakes = waking(settings, own, partition);
     const drain: JobsMethods["drain"] = async (options) =>
       await wakes.after(own().drain({ ...options, budget: checkedBudget(options?.budget) }));
-    const producer = lazyProducer((...call) => store().produce(...call), onEnqueued, settings.headers, wakes);
+    const producer = lazyProducer((...call) => store().produce(...call), {
+      onEnqueued,
+      owns,
+      headers: settings.headers,
+      waking: wakes,
+    });
     const edit = async <T>(call: (schedules: ScheduleMethods) => Promise<T>): Promise<T> => {
       const { manage } = managing(settings.hasWorker ? worker().schedules : settings.schedules);
       return await store().withPorts((ports) => call(manage({ ...ports, log: settings.log })));
@@ -163,7 +172,8 @@ export function jobsOn<Own extends Host>(
       schedules: {
         async set(schedule) {
           const job = withAppHeaders(schedule.job, settings.headers?.current());
-          await plan((all) => all.set({ ...schedule, job }));
+          const copied = copyJob({ ...schedule, job: copy(job) }, schedule.queue);
+          await plan((all) => all.set(copied));
         },
         list: (queue) => edit((all) => all.list(queue)),
         pause: (queue, name) => edit((all) => all.pause(queue, name)),
@@ -219,32 +229,9 @@ export function jobsOn<Own extends Host>(
     partitionsOption: () => partitions,
     for(key) {
       assertKey(key);
-      return forOneKey(partitions ? (byName.get(partitions.list.of(key)) as Partition) : only);
+      return forOneKey(partitions ? (byName.get(partitions.list.of(key)) as Partition) : only, key);
     },
     partitions: partitions ? [...byName.values()] : [only],
   };
   return { jobs: Object.assign(jobs, { [TEST_SEAM]: seam }), settings, host, seam, waking: wakingAll };
-}
-
-/** Refuses queries that would seem to cover one customer's runs, but cover those of the whole partition. */
-function forOneKey(partition: Partition): Partition {
-  const checked = <Query extends RunQuery>(query: Query | undefined): Query => {
-    if (query?.key !== undefined || query?.tag !== undefined) return query;
-    throw new InvalidOptionError(
-      "jobs.for(key) does not select one customer's runs. Add the filter key or tag, or loop over jobs.partitions",
-    );
-  };
-  const refused = (method: string) => (): Promise<never> =>
-    Promise.reject(
-      new InvalidOptionError(
-        `jobs.for(key).${method} would cover other customers too. Use the filter key, or loop over jobs.partitions`,
-      ),
-    );
-  return {
-    ...partition,
-    ...Object.fromEntries(WHOLE_QUEUE.map((method) => [method, refused(method)])),
-    peek: (queue, query) => (query?.key === undefined ? refused("peek")() : partition.peek(queue, query)),
-    list: async (query) => partition.list(checked(query)),
-    bulk: async (action, query, options) => partition.bulk(action, checked(query), options),
-  };
 }

@@ -11,20 +11,6 @@ import type { Host, RouteHandler } from "./host.ts";
 import type { Settings } from "./options.ts";
 import type { Waker } from "./waker.ts";
 
-/** The methods of a producer that change nothing. */
-const READS: readonly string[] = [
-  "counts",
-  "find",
-  "group",
-  "groups",
-  "journal",
-  "limitedKeys",
-  "limits",
-  "list",
-  "pausedKeys",
-  "peek",
-];
-
 /** Returns a host whose drains report to the waker. */
 export function watchedHost<Own extends Host>(host: Own, { waker, partition }: Settings): Own {
   if (waker === undefined) return host;
@@ -42,10 +28,12 @@ export function watchedHost<Own extends Host>(host: Own, { waker, partition }: S
 export interface Waking {
   /** Waits for a drain, and then asks for the next one. */
   after<T>(draining: Promise<T>): Promise<T>;
-  /** Call after a change that may have left work. Never rejects. */
-  changed(): Promise<void>;
-  /** Call after a producer's method. Never rejects. */
-  called(method: string, args: readonly unknown[], isInTransaction: boolean): Promise<void>;
+  /**
+   * Call after a change that may have left work. Never rejects.
+   *
+   * @param jobs the options of the jobs that it has enqueued.
+   */
+  changed(jobs?: readonly (EnqueueOptions | undefined)[], isInTransaction?: boolean): Promise<void>;
   /** Returns the dashboard's route, which also reports its changes. */
   route(route: RouteHandler): RouteHandler;
 }
@@ -54,21 +42,21 @@ export function waking({ waker }: Settings, host: () => Host, partition?: string
   let known: Platform | undefined;
   const platform = (): Platform => (known ??= host().platform());
   const needed = (): Waker | undefined => (waker && host().needsWake() ? waker : undefined);
-  const changed = async (inMs = 0): Promise<void> =>
-    await needed()?.changed(platform(), partition, inMs, host().waitUntil);
+  const changed: Waking["changed"] = async (jobs = [], isInTransaction = false) => {
+    const own = needed();
+    if (own === undefined) return;
+    const now = platform().wallNow();
+    const inMs = jobs.reduce(
+      (least, job) => Math.min(least, delayOf(job ?? {}, now)),
+      jobs.length > 0 ? Infinity : 0,
+    );
+    if (!isInTransaction) return await own.changed(platform(), partition, inMs, host().waitUntil);
+    const asking = own.uncommitted(platform(), inMs);
+    if (!host().waitUntil(asking)) await asking;
+  };
   return {
     changed,
     after: (draining) => needed()?.after(platform(), partition, draining) ?? draining,
-    async called(method, [, second, third], isInTransaction) {
-      const own = READS.includes(method) ? undefined : needed();
-      if (own === undefined) return;
-      const jobs = method === "enqueue" ? [third] : Array.isArray(second) ? second : [];
-      const now = platform().wallNow();
-      const inMs = jobs.reduce((least: number, job) => Math.min(least, delayOf(Object(job), now)), Infinity);
-      if (!isInTransaction) return await changed(jobs.length > 0 ? inMs : 0);
-      const asking = own.uncommitted(platform(), jobs.length > 0 ? inMs : 0);
-      if (!host().waitUntil(asking)) await asking;
-    },
     route: (route) => async (request) => {
       const response = await route(request);
       // A request that is too large may have enqueued its first lines.

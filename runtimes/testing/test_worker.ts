@@ -27,7 +27,7 @@ import { type Duration, durationMs } from "../../src/util/duration.ts";
 import type { RunDetails } from "../../src/workflow/journal/details.ts";
 import { DEFINITION_HEADERS } from "../app/app_definition.ts";
 import type { AppHeaders } from "../app/app_headers.ts";
-import { withHeaders } from "../app/lazy_producer.ts";
+import { withHeaders } from "../app/methods.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
 
@@ -155,7 +155,7 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
   const producer = new Producer({ broker, platform });
   const headers: AppHeaders | undefined = Reflect.get(worker, DEFINITION_HEADERS);
   const withAppHeaders = <Name extends "enqueue" | "send">(name: Name): Producer[Name] =>
-    ((...args: unknown[]) =>
+    ((...args: Parameters<Producer[Name]>) =>
       Reflect.apply(producer[name], producer, headers ? withHeaders(name, args, headers) : args)) as never;
   const enqueued: string[] = [];
   const results: TestResult[] = [];

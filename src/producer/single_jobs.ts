@@ -29,7 +29,7 @@ import { localWorkerOf } from "../job/local_workers.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders } from "../job/saved.ts";
 import type { JournalEntry } from "../job/saved_run.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
-import { type Signalled, unknownReceiver } from "../job/waits/signal.ts";
+import { encodeSignal, type Signalled, unknownReceiver } from "../job/waits/signal.ts";
 import { current, waitForEnd } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
@@ -209,8 +209,9 @@ export class SingleJobs {
 
   async signal(queue: QueueName, id: string, name: string, value: unknown): Promise<Signalled> {
     if (!supports(this.#broker, "signals")) throw notSupported(this.#broker, "signal");
+    const encoded = encodeSignal(id, name, value, isWorkflow(queue));
     try {
-      return await this.#control(queue, "signal", (target) => signalJob(target, id, name, value));
+      return await this.#control(queue, "signal", (target) => signalJob(target, id, name, encoded));
     } catch (error) {
       throw error instanceof QueueAbsentError ? unknownReceiver(queue.name, id) : error;
     }

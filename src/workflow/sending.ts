@@ -27,7 +27,7 @@ import { withAppHeaders } from "../job/enqueue/new_jobs.ts";
 import { intactEntries } from "../job/journal_faults.ts";
 import { entryOf } from "../job/list/entries.ts";
 import { changeSaved, readSaved } from "../job/saved.ts";
-import { MAX_SIGNAL_LENGTH, signalUnlessOver, storedName } from "../job/waits/signal.ts";
+import { EncodedValue, MAX_SIGNAL_LENGTH, signalUnlessOver, storedName } from "../job/waits/signal.ts";
 import type { Platform } from "../platform.ts";
 import { sleep, withDeadline } from "../util/async.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
@@ -107,12 +107,18 @@ const TIMINGS = ["delay", "delayMs", "expires", "expiresMs"] as const;
 const MAX_NEXT_BODY_LENGTH = 16_000;
 const RESERVE = MOST_SIGNALS_LENGTH - MAX_INBOX_LENGTH;
 
+export function encodeMessage(id: string, name: string, value: unknown = true): EncodedValue {
+  if (value instanceof EncodedValue) return value;
+  const what = `Cannot send message "${name}" to run ${id}: its value`;
+  return new EncodedValue(encodeValue(value, what, Infinity, `Message "${name}"`));
+}
+
 /** See `Producer.send`. */
 export async function sendMessage(
   to: Recipient,
   id: string,
   name: string,
-  value: unknown = true,
+  value: unknown,
   given: SendOptions = {},
 ): Promise<SendResult> {
   const { broker, platform } = to;
@@ -130,7 +136,7 @@ export async function sendMessage(
     throw new NotSupportedError(
       `${what}: the ${broker.name} broker does not support workflows. Use another broker`,
     );
-  const json = encodeValue(value, `${what}: its value`, Infinity, `Message "${name}"`);
+  const { json } = encodeMessage(id, name, value);
   if (json.length > MAX_SIGNAL_LENGTH)
     throw new TooLargeError(
       `${what}: its value has ${json.length} characters, and ${MAX_SIGNAL_LENGTH} are allowed. Store the data elsewhere and send a reference to it`,

@@ -40,16 +40,34 @@ export function storedName(what: "name" | "id", text: string, purpose = "for a s
   throw invalid(what, text, purpose, "expected a short text without control characters");
 }
 
+/** The value of a signal or a message, as it was at the user's call. */
+export class EncodedValue {
+  readonly json: string;
+
+  constructor(json: string) {
+    this.json = json;
+  }
+}
+
+/** @param isRun true if the job is known to be a run, which also takes the values that JSON would change. */
+export function encodeSignal(id: string, name: string, value: unknown = true, isRun = false): EncodedValue {
+  if (value instanceof EncodedValue) return value;
+  const what = `Cannot send signal "${name}" to job ${id}`;
+  return new EncodedValue(
+    isRun ? encodeValue(value, `${what}: its value`, Infinity, `Signal "${name}"`) : plainJson(value, what),
+  );
+}
+
 /**
  * Sends a signal to a job of an open queue. See `Producer.signal`.
  *
- * @param sentAt is set if the job is known to be a run, which also takes the values that JSON would change.
+ * @param sentAt is set if the job is known to be a run.
  */
 export async function sendSignal(
   queue: BrokerQueue,
   id: string,
   name: string,
-  value: unknown = true,
+  value: unknown,
   sentAt?: number,
 ): Promise<Signalled> {
   const stored = [storedName("id", id), storedName("name", name)] as const;
@@ -57,9 +75,7 @@ export async function sendSignal(
   if (!offers(queue, "signal"))
     throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
   const isRun = sentAt !== undefined;
-  const json = isRun
-    ? encodeValue(value, `${what}: its value`, Infinity, `Signal "${name}"`)
-    : plainJson(value, what);
+  const { json } = encodeSignal(id, name, value, isRun);
   const advice = "Store the data elsewhere and send a reference to it";
   if (json.length > MAX_SIGNAL_LENGTH)
     throw new TooLargeError(

@@ -1,0 +1,53 @@
+/**
+ * Keeps a call's arguments as they were at the call, because the producer gets them only once it has connected.
+ * Invalid ones stay unchanged, so that the producer reports them.
+ *
+ * @module
+ */
+import type { GroupOptions, QueueRef } from "../../src/define/enqueue_options.ts";
+import { EncodedBody } from "../../src/job/enqueue/new_jobs.ts";
+
+/** Returns a changed job, or the changed options of one. */
+export type ChangeJob = <Job>(job: Job, queue: QueueRef) => Job;
+
+/** A copy of any other object would lack what it inherits. */
+export function isPlain(value: unknown): value is Record<string, unknown> {
+  return Object.getPrototypeOf(value ?? 0) === Object.prototype;
+}
+
+/** Copies options, with their lists, times and objects, such as `tags`, `delay` and `headers`. */
+export function copy<Options>(options: Options): Options {
+  if (!isPlain(options)) return options;
+  const own: Record<string, unknown> = { ...options };
+  for (const name in own) {
+    const value = own[name];
+    if (typeof value !== "object" || name === "body") continue;
+    if (Array.isArray(value)) own[name] = [...value];
+    else if (value instanceof Date) own[name] = new Date(value);
+    else if (isPlain(value) && name !== "queue") own[name] = { ...value };
+  }
+  return own as Options;
+}
+
+export function copyJob<Job>(job: Job, queue: QueueRef): Job {
+  try {
+    return isPlain(job) && "body" in job ? { ...copy(job), body: new EncodedBody(queue, job.body) } : job;
+  } catch {
+    return job;
+  }
+}
+
+export function copyRawJob<Job>(job: Job): Job {
+  return isPlain(job) && job.body instanceof Uint8Array
+    ? { ...copy(job), body: new Uint8Array(job.body) }
+    : copy(job);
+}
+
+export function changeAll<Job>(jobs: readonly Job[], queue: QueueRef, change: ChangeJob): readonly Job[] {
+  return Array.isArray(jobs) ? jobs.map((job) => change(job, queue)) : jobs;
+}
+
+export function changeWhenDone(group: GroupOptions | undefined, change: ChangeJob): GroupOptions | undefined {
+  const last = group?.whenDone;
+  return last ? { ...group, whenDone: { ...last, job: change(last.job, last.queue) } } : group;
+}
