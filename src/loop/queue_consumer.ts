@@ -33,16 +33,9 @@ import {
   type Request,
   type SavingJob,
 } from "./records.ts";
-import {
-  type RequestParts,
-  renewWithSaves,
-  sendRequest,
-  takeRenewals,
-  takeSaves,
-  takeVerdicts,
-  verbOf,
-} from "./requests.ts";
+import { renewWithSaves, takeRenewals, takeSaves, takeVerdicts } from "./requests.ts";
 import type { Runner } from "./runner.ts";
+import { type RequestParts, sendRequest, verbOf } from "./send_request.ts";
 import { NEVER, type QueueState } from "./state.ts";
 
 /** The longest pauses after failed requests, in milliseconds. A stop has little time. */

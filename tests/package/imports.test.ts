@@ -184,6 +184,7 @@ describe("the loop", () => {
       "src/util/async.ts",
       "src/util/linked_list.ts",
       "src/util/numbered_ids.ts",
+      "src/util/semaphore.ts",
     ]);
   });
 

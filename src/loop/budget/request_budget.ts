@@ -5,7 +5,7 @@
  * @module
  */
 import type { Broker } from "../../broker.ts";
-import { Semaphore } from "../../util/async.ts";
+import { Semaphore } from "../../util/semaphore.ts";
 import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
 import { OUTAGE_MS } from "../outage.ts";
 import { NEVER, type QueueState, type RequestKind } from "../state.ts";

@@ -10,7 +10,8 @@ import type { DrainBudget } from "../../loop/budget/budget.ts";
 import { leastRequests } from "../../loop/budget/planning.ts";
 import { OUTAGE_MS } from "../../loop/outage.ts";
 import type { Platform } from "../../platform.ts";
-import { Semaphore, sleep } from "../../util/async.ts";
+import { sleep } from "../../util/async.ts";
+import { Semaphore } from "../../util/semaphore.ts";
 
 /** The first pause, in milliseconds. Each later one is about as long as the outage so far. */
 const FIRST_PAUSE_MS = 200;

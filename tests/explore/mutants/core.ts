@@ -315,7 +315,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "abandon-on-stop",
     loses: "a claim without a reply is abandoned at a stop",
-    file: "src/loop/requests.ts",
+    file: "src/loop/send_request.ts",
     search: "await queue.abandon?.([request.abandon]);",
     replace: "",
     tests: ["tests/core/loop/stop.test.ts"],
