@@ -12,9 +12,10 @@ import type { BudgetEnd } from "./budget/planning.ts";
 import { isAlone, isDoneAlone } from "./last_chances.ts";
 import { ABORT_SHARE, claimWaitMs, LATE_RENEWAL_SHARE } from "./lease_times.ts";
 import { MAX_WAIT_FOR_SLOT_MS } from "./prefetch.ts";
+import type { QueueState } from "./queue_state.ts";
 import type { Claim, HandlerCall, HeldJob, Lease, Request } from "./records.ts";
 import { hasSendable, sendable } from "./requests.ts";
-import { AT_ONCE, NEVER, type QueueState } from "./state.ts";
+import { AT_ONCE, NEVER } from "./times.ts";
 
 export type Action<Call = never> =
   /** Nothing to do before this time, unless something happens. */

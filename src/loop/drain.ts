@@ -15,8 +15,9 @@ import type { DrainBudget } from "./budget/budget.ts";
 import type { LoopEvent } from "./events.ts";
 import type { Loop, StopTimes } from "./loop.ts";
 import { Outage } from "./outage.ts";
+import type { QueueState } from "./queue_state.ts";
 import { RateChecks } from "./rate_checks.ts";
-import { NEVER, type QueueState } from "./state.ts";
+import { NEVER } from "./times.ts";
 
 /** Work of a drain beyond its open queues, such as queues that wait for their turn. */
 interface OtherWork {

@@ -12,14 +12,16 @@
  *
  * @module
  */
+
+import type { QueueState } from "./queue_state.ts";
 import type { HeldJob } from "./records.ts";
-import type { QueueState, WorkerState } from "./state.ts";
+import type { WorkerState } from "./worker_state.ts";
 
 /** A queue stops waiting for its last chances after it claimed this many other jobs alone. */
 const MAX_OTHERS_ALONE = 16;
 
 /** True if this job is the only one in hand and no claim can bring another. */
-export function isAlone(job: HeldJob, worker: WorkerState): boolean {
+export function isAlone(job: HeldJob, worker: WorkerState<QueueState>): boolean {
   return worker.queues.every(
     (queue) =>
       queue.calls.size === 0 &&

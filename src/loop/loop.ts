@@ -29,13 +29,17 @@ import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
 import type { WorkerStoppedError } from "../errors.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
 import { outsideHandlers, settledWithin } from "../util/async.ts";
+import type { Budget } from "./budget/questions.ts";
 import { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
 import type { LoopEvent } from "./events.ts";
+import type { LoopOptions } from "./options.ts";
 import { QueueConsumer } from "./queue_consumer.ts";
+import { QueueState } from "./queue_state.ts";
 import type { HandlerCall } from "./records.ts";
 import type { Runner } from "./runner.ts";
-import { type Budget, type LoopOptions, NEVER, QueueState, WorkerState } from "./state.ts";
+import { NEVER } from "./times.ts";
+import { WorkerState } from "./worker_state.ts";
 
 /** How soon after an action the loop checks whether the event loop was blocked, in milliseconds. */
 const CHECK_MS = 10;
@@ -69,7 +73,7 @@ interface QueueToConsume<Call extends HandlerCall> {
 
 /** The consume loop of all queues of a worker or a drain. */
 export class Loop {
-  readonly state: WorkerState;
+  readonly state: WorkerState<QueueState>;
   /** In the order of `state.queues`. */
   readonly brokerQueues: BrokerQueue[] = [];
   readonly #platform: Platform;
@@ -87,7 +91,7 @@ export class Loop {
   #cancelYield: CancelTimer | undefined;
   #isClosed = false;
 
-  constructor(platform: Platform, budget?: Budget) {
+  constructor(platform: Platform, budget?: Budget<QueueState>) {
     this.#platform = platform;
     this.state = new WorkerState(budget);
   }

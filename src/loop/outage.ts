@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { QueueState } from "./state.ts";
+import type { QueueState } from "./queue_state.ts";
 
 /** A drain outlasts failures for at least this long, in milliseconds. */
 export const OUTAGE_MS = 4_000;

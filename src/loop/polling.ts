@@ -4,7 +4,8 @@
  * @module
  */
 import type { KeyLimit } from "../broker.ts";
-import { NEVER, type QueueState } from "./state.ts";
+import type { QueueState } from "./queue_state.ts";
+import { NEVER } from "./times.ts";
 
 /**
  * A job that is due is claimed this much later, in milliseconds, so that the broker's clock has passed its

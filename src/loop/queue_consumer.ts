@@ -23,6 +23,7 @@ import { type LoopEvent, reportedAs } from "./events.ts";
 import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
 import { GIVE_BACK_SHARE } from "./lease_times.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
+import type { QueueState } from "./queue_state.ts";
 import {
   type Claim,
   type HandlerCall,
@@ -33,10 +34,19 @@ import {
   type Request,
   type SavingJob,
 } from "./records.ts";
-import { renewWithSaves, takeRenewals, takeSaves, takeVerdicts } from "./requests.ts";
+import {
+  addRequest,
+  beginClaim,
+  putBack,
+  removeRequest,
+  renewWithSaves,
+  takeRenewals,
+  takeSaves,
+  takeVerdicts,
+} from "./requests.ts";
 import type { Runner } from "./runner.ts";
 import { type RequestParts, sendRequest, verbOf } from "./send_request.ts";
-import { NEVER, type QueueState } from "./state.ts";
+import { NEVER } from "./times.ts";
 
 /** The longest pauses after failed requests, in milliseconds. A stop has little time. */
 const LONGEST_PAUSE_MS = 3_000;
@@ -218,8 +228,8 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
       sentAt: now,
       deadline: now + (state.options.settings.requestTimeoutMs + (claim?.waitMs ?? 0)),
     };
-    state.addRequest(request);
-    if (claim !== undefined) state.beginClaim(claim, now);
+    addRequest(state, request);
+    if (claim !== undefined) beginClaim(state, claim, now);
     (this.#runner.send?.(request) ?? sendRequest(queue, broker, request)).then(
       (reply) => this.#answered(request, reply),
       (error) => this.#failed(request, asError(error)),
@@ -228,7 +238,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
 
   #answered(request: Request, reply: ExchangeReply): void {
     const { state } = this;
-    if (!state.removeRequest(request)) return;
+    if (!removeRequest(state, request)) return;
     const { verdicts, saves, renew, claim, sentAt } = request;
     const now = this.#deps.platform.now();
     for (const [index, { job, save }] of saves.entries()) {
@@ -371,12 +381,12 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   #failed(request: Request, error: Error): void {
     const { platform, emit } = this.#deps;
     const { state } = this;
-    if (!state.removeRequest(request)) return;
+    if (!removeRequest(state, request)) return;
     const { verb, verdicts, saves, renew, claim } = request;
     const now = platform.now();
     for (const { job } of saves) if (job.canSave) state.saves.set(job, now);
     if (claim !== undefined) claim.isResent = true;
-    for (const held of state.putBack(verdicts)) this.#loseJob(held);
+    for (const held of putBack(state, verdicts)) this.#loseJob(held);
     for (const lease of renew) if (!lease.isLost) state.renewalFailed(lease, now);
     if (error instanceof BrokerRefusedError) return this.#refuse(error);
     let retryInMs: number | undefined;

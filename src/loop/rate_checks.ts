@@ -7,7 +7,7 @@ import type { BrokerQueue } from "../broker.ts";
 import type { DrainBudget } from "./budget/budget.ts";
 import type { Loop } from "./loop.ts";
 import { gapMsOf, isLimitInDoubt, mayHaveKeyRate } from "./polling.ts";
-import type { QueueState } from "./state.ts";
+import type { QueueState } from "./queue_state.ts";
 
 export class RateChecks {
   readonly #loop: Loop;

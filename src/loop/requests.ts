@@ -1,11 +1,14 @@
 /**
- * Chooses the verdicts, saves and renewals that a queue's next request carries.
+ * Chooses the verdicts, saves and renewals that a queue's next request carries, and tracks it in flight.
  *
  * @module
  */
+
 import { renewalWorthwhile } from "./lease_times.ts";
+import type { QueueState } from "./queue_state.ts";
+import type { Claim, HeldJob, Request } from "./records.ts";
 import { type Lease, type OutgoingSave, type OutgoingVerdict, verdictSize } from "./records.ts";
-import { NEVER, type QueueState } from "./state.ts";
+import { AT_ONCE, NEVER } from "./times.ts";
 
 /** The most verdicts that one request carries. */
 const MAX_SETTLE = 1_000;
@@ -101,4 +104,43 @@ function fittingRequest<T extends { readonly size: number }>(items: readonly T[]
     return !isFirst && size > MAX_WORK_SIZE;
   });
   return end < 0 ? items : items.slice(0, end);
+}
+
+// --- in flight ---
+
+export function addRequest(queue: QueueState, request: Request): void {
+  queue.requests.push(request);
+  queue.attendAt(request.deadline);
+}
+
+/** Call when a claim is sent. Its reply says when to poll next. */
+export function beginClaim(queue: QueueState, claim: Claim, sentAt: number): void {
+  queue.unansweredClaim = claim;
+  queue.pollAt = NEVER;
+  queue.lateClaimAt = NEVER;
+  queue.expectsWake = false;
+  queue.wasStuck = false;
+  queue.toRetake = queue.toRetake ? undefined : 0;
+  queue.foundEmpty = false;
+  if (queue.retryAt <= sentAt) queue.retryAt = NEVER;
+}
+
+/** Removes a request that was answered or failed. Returns false if it was removed before. */
+export function removeRequest(queue: QueueState, request: Request): boolean {
+  const index = queue.requests.indexOf(request);
+  if (index < 0) return false;
+  queue.requests.splice(index, 1);
+  queue.attentionAt = AT_ONCE;
+  for (const { job } of request.verdicts) job.lease.settling -= 1;
+  return true;
+}
+
+/**
+ * Call when verdicts could not be sent. They are sent again, before all others. Returns the jobs whose
+ * lease has ended meanwhile.
+ */
+export function putBack(queue: QueueState, verdicts: readonly OutgoingVerdict[]): HeldJob[] {
+  const again = verdicts.filter(({ job }) => !job.lease.isLost);
+  if (again.length > 0) queue.verdicts = [...again, ...queue.verdicts];
+  return verdicts.filter(({ job }) => job.lease.isLost).map(({ job }) => job);
 }

@@ -11,7 +11,7 @@ import { addLocalWorker, type LocalWorker, localWorkerOf } from "../job/local_wo
 import { decide } from "../loop/decide.ts";
 import type { QueueConsumer } from "../loop/queue_consumer.ts";
 import type { Request } from "../loop/records.ts";
-import { AT_ONCE } from "../loop/state.ts";
+import { AT_ONCE } from "../loop/times.ts";
 import { outsideHandlers } from "../util/async.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 

@@ -19,12 +19,13 @@ import { untilDeploy, waitsForDeploy } from "../job/running/until_deploy.ts";
 import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../job/saved.ts";
 import type { DrainBudget } from "../loop/budget/budget.ts";
 import type { Resource } from "../loop/budget/planning.ts";
+import type { Budget, CutShort } from "../loop/budget/questions.ts";
 import { reportedAs } from "../loop/events.ts";
 import { leaveAloneLine } from "../loop/last_chances.ts";
 import { FIRST_RENEWAL_SHARE } from "../loop/lease_times.ts";
+import type { QueueState } from "../loop/queue_state.ts";
 import type { HeldJob } from "../loop/records.ts";
 import type { Runner } from "../loop/runner.ts";
-import type { Budget, CutShort, QueueState } from "../loop/state.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { ActiveCall } from "./active_call.ts";
@@ -280,7 +281,12 @@ export class HandlerRunner implements Runner<ActiveCall> {
   }
 
   /** Reports a call's end to the budget. Returns how the budget cut it short, if it did. */
-  #chargeBudget(budget: Budget, call: ActiveCall, ended: Outcome, now: number): Cutoff | undefined {
+  #chargeBudget(
+    budget: Budget<QueueState>,
+    call: ActiveCall,
+    ended: Outcome,
+    now: number,
+  ): Cutoff | undefined {
     const { state } = this.#deps;
     if (ended.kind === "threw") call.jobs[0]?.spending?.noticeLimit(ended.error);
     const resource = lackedResource(call, ended);

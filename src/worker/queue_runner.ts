@@ -18,7 +18,7 @@ import { attemptOf, isNearLastAttempt, overrunOf, runsAlone } from "../job/saved
 import { type HeldJob, type JobTraits, ORDINARY_JOB, type Request } from "../loop/records.ts";
 import type { Runner } from "../loop/runner.ts";
 import { sendRequest } from "../loop/send_request.ts";
-import { NEVER } from "../loop/state.ts";
+import { NEVER } from "../loop/times.ts";
 import { shownId } from "../names.ts";
 import { ignoreRejection, withDeadline } from "../util/async.ts";
 import type { ActiveCall } from "./active_call.ts";

@@ -12,7 +12,8 @@ import { BrokerError, LeaseLostError, notSupported, OutOfBudgetError } from "../
 import type { JobContext } from "../job/running/job_context.ts";
 import type { LogSink } from "../log.ts";
 import type { DrainBudget } from "../loop/budget/budget.ts";
-import { NEVER, type QueueState } from "../loop/state.ts";
+import type { QueueState } from "../loop/queue_state.ts";
+import { NEVER } from "../loop/times.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { outsideHandlers, withDeadline } from "../util/async.ts";

@@ -19,7 +19,7 @@ import { namedError } from "../define/on_error.ts";
 import { isSchedule, type ScheduleHost, type ScheduleKeeper } from "../define/schedule.ts";
 import { TRIM_PAGE, TRIM_RECORD, trimDead } from "../job/dead_letters.ts";
 import type { HeldJob, Request } from "../loop/records.ts";
-import { NEVER } from "../loop/state.ts";
+import { NEVER } from "../loop/times.ts";
 import { shownId } from "../names.ts";
 import { hasRate } from "../port/rules.ts";
 import { ignoreRejection, type Send } from "../util/async.ts";

@@ -41,7 +41,7 @@ import {
   whyOnlyByParent,
   withMessages,
 } from "../job/waits/answers.ts";
-import type { QueueState } from "../loop/state.ts";
+import type { QueueState } from "../loop/queue_state.ts";
 import type { Platform } from "../platform.ts";
 import { plainError } from "../util/plain_error.ts";
 import { controlsIn } from "../workflow/journal/signals.ts";

@@ -9,7 +9,7 @@ import type { Broker } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import { WorkerStoppedError } from "../errors.ts";
 import type { LogSink } from "../log.ts";
-import type { QueueState } from "../loop/state.ts";
+import type { QueueState } from "../loop/queue_state.ts";
 import type { Platform } from "../platform.ts";
 import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
 import type { EventListener, QueueStats } from "./events.ts";

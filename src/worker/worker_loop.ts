@@ -7,7 +7,7 @@ import { type BrokerQueue, supports } from "../broker.ts";
 import type { Job } from "../define/job.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import { Loop } from "../loop/loop.ts";
-import type { QueueState } from "../loop/state.ts";
+import type { QueueState } from "../loop/queue_state.ts";
 import { addRunningJobs, type RunningJobs } from "../util/running_jobs.ts";
 import type { ActiveCall } from "./active_call.ts";
 import { QueueEvents } from "./events.ts";

@@ -14,8 +14,9 @@
 
 import { type Broker, type BrokerQueue, type Delivery, supports } from "../../broker.ts";
 import type { Measured } from "../claim_size.ts";
+import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
-import { type Budget, type CutShort, NEVER, type QueueState, type RequestKind } from "../state.ts";
+import { NEVER } from "../times.ts";
 import { JobCosts } from "./job_costs.ts";
 import {
   type BudgetEnd,
@@ -28,6 +29,7 @@ import {
   type Spending,
   type Spent,
 } from "./planning.ts";
+import type { Budget, CutShort, RequestKind } from "./questions.ts";
 import type { RenewingPlatform } from "./renewed_limits.ts";
 import { RequestBudget } from "./request_budget.ts";
 import { TimeBudget } from "./time_budget.ts";
@@ -40,7 +42,7 @@ const UNKNOWN_REQUESTS = 3;
 const CPU_MS_PER_STEP = 3;
 
 /** The budget of one running drain. `decide` asks it before each claim, start and request. */
-export class DrainBudget implements Budget {
+export class DrainBudget implements Budget<QueueState> {
   readonly time: TimeBudget;
   readonly requests: RequestBudget;
   readonly waiting: Waiting;

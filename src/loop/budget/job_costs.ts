@@ -12,8 +12,8 @@
  * @module
  */
 import type { Measured } from "../claim_size.ts";
+import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall } from "../records.ts";
-import type { QueueState } from "../state.ts";
 import { fromMemo, type Memo, toMemo, turnIn, withTurn } from "./memo.ts";
 import type { CallCost, DrainLimits } from "./planning.ts";
 

@@ -7,7 +7,7 @@
  * @module
  */
 import type { Platform } from "../../platform.ts";
-import type { QueueState } from "../state.ts";
+import type { QueueState } from "../queue_state.ts";
 import type { JobCosts } from "./job_costs.ts";
 
 export interface LimitRenewal {

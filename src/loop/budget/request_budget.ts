@@ -8,9 +8,11 @@ import type { Broker } from "../../broker.ts";
 import { Semaphore } from "../../util/semaphore.ts";
 import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
 import { OUTAGE_MS } from "../outage.ts";
-import { NEVER, type QueueState, type RequestKind } from "../state.ts";
+import type { QueueState } from "../queue_state.ts";
+import { NEVER } from "../times.ts";
 import type { JobCosts } from "./job_costs.ts";
 import { type DrainLimits, renewalsFor, VERDICT_REQUESTS } from "./planning.ts";
+import type { RequestKind } from "./questions.ts";
 import { RenewedLimits, type RenewingPlatform } from "./renewed_limits.ts";
 import type { TimeBudget } from "./time_budget.ts";
 

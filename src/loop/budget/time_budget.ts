@@ -4,7 +4,7 @@
  * @module
  */
 import type { Platform } from "../../platform.ts";
-import type { QueueState } from "../state.ts";
+import type { QueueState } from "../queue_state.ts";
 import { requestTime, reservedMs } from "./planning.ts";
 
 /** A job that starts within this share of the drain's time has the whole time. */

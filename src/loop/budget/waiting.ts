@@ -4,7 +4,8 @@
  * @module
  */
 import { awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
-import { NEVER, type QueueState } from "../state.ts";
+import type { QueueState } from "../queue_state.ts";
+import { NEVER } from "../times.ts";
 import type { DrainLimits } from "./planning.ts";
 import type { TimeBudget } from "./time_budget.ts";
 

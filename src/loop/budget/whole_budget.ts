@@ -4,10 +4,13 @@
  *
  * @module
  */
+
+import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
-import { type CutShort, NEVER, type QueueState } from "../state.ts";
+import { NEVER } from "../times.ts";
 import type { JobCosts } from "./job_costs.ts";
 import type { DrainLimits, Resource } from "./planning.ts";
+import type { CutShort } from "./questions.ts";
 import type { RequestBudget } from "./request_budget.ts";
 import type { TimeBudget } from "./time_budget.ts";
 

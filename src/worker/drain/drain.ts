@@ -9,7 +9,7 @@ import { BrokerError, BrokerRefusedError } from "../../errors.ts";
 import { DrainBudget } from "../../loop/budget/budget.ts";
 import { NOTHING_SPENT } from "../../loop/budget/planning.ts";
 import { Drain } from "../../loop/drain.ts";
-import { AT_ONCE } from "../../loop/state.ts";
+import { AT_ONCE } from "../../loop/times.ts";
 import type { InContext } from "../../platform.ts";
 import type { Events } from "../events.ts";
 import { eventsOf } from "../listeners.ts";

@@ -10,7 +10,7 @@ import type { QueueOutlook } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
 import { DUE_MARGIN_MS, pollGapMs } from "../../loop/polling.ts";
-import { AT_ONCE, NEVER } from "../../loop/state.ts";
+import { AT_ONCE, NEVER } from "../../loop/times.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
 import { survey } from "./survey.ts";

@@ -5,7 +5,7 @@
  */
 import type { WorkerQueue } from "../../define/worker.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
-import type { QueueState } from "../../loop/state.ts";
+import type { QueueState } from "../../loop/queue_state.ts";
 
 const memos = new WeakMap<WorkerQueue["handler"]["callback"], string>();
 

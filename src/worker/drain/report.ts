@@ -9,7 +9,7 @@ import { ENDLESS } from "../../job/paused_keys/store.ts";
 import type { DrainEnd } from "../../job/running/job_budget.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
 import { isRateLimited, mayHaveKeyRate } from "../../loop/polling.ts";
-import type { QueueState } from "../../loop/state.ts";
+import type { QueueState } from "../../loop/queue_state.ts";
 import type { Platform } from "../../platform.ts";
 import { settledWithin, withDeadline } from "../../util/async.ts";
 import type { QueueEvents } from "../events.ts";

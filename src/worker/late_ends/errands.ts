@@ -10,7 +10,7 @@ import { UNIQUE_HEADER } from "../../define/checked.ts";
 import { OutOfBudgetError } from "../../errors.ts";
 import type { JobContext } from "../../job/running/job_context.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
-import type { QueueState } from "../../loop/state.ts";
+import type { QueueState } from "../../loop/queue_state.ts";
 import type { CancelTimer, Platform } from "../../platform.ts";
 import { outsideHandlers, withDeadline } from "../../util/async.ts";
 

@@ -6,8 +6,11 @@ import { defineWorker } from "../../../src/compat/define_worker.ts";
 import type { HandlerOptions } from "../../../src/define/options.ts";
 import { queue as define } from "../../../src/define/queue.ts";
 import type { WorkerQueue } from "../../../src/define/worker.ts";
+import type { Budget } from "../../../src/loop/budget/questions.ts";
 import { ClaimSize } from "../../../src/loop/claim_size.ts";
 import { type Action, decide } from "../../../src/loop/decide.ts";
+import type { QueueStateOptions } from "../../../src/loop/options.ts";
+import { QueueState } from "../../../src/loop/queue_state.ts";
 import {
   type Claim,
   HandlerCall,
@@ -15,15 +18,15 @@ import {
   ORDINARY_JOB,
   type Request,
 } from "../../../src/loop/records.ts";
-import { takeRenewals, takeVerdicts } from "../../../src/loop/requests.ts";
 import {
-  AT_ONCE,
-  type Budget,
-  NEVER,
-  QueueState,
-  type QueueStateOptions,
-  WorkerState,
-} from "../../../src/loop/state.ts";
+  addRequest,
+  beginClaim,
+  removeRequest,
+  takeRenewals,
+  takeVerdicts,
+} from "../../../src/loop/requests.ts";
+import { AT_ONCE, NEVER } from "../../../src/loop/times.ts";
+import { WorkerState } from "../../../src/loop/worker_state.ts";
 
 const LIMITS: BrokerLimits = {
   maxBatch: 1_000,
@@ -36,7 +39,7 @@ const LIMITS: BrokerLimits = {
 interface Scene extends Partial<Omit<QueueStateOptions, "options" | "limits">> {
   readonly options?: HandlerOptions;
   readonly limits?: Partial<BrokerLimits>;
-  readonly worker?: WorkerState;
+  readonly worker?: WorkerState<QueueState>;
 }
 
 /** Returns a queue without jobs, on a broker with all capabilities except `waits`. */
@@ -108,8 +111,8 @@ function send(queue: QueueState, parts: Partial<Request>, now = 0): Request {
     deadline: now + 5_000,
     ...parts,
   };
-  queue.addRequest(request);
-  if (request.claim !== undefined) queue.beginClaim(request.claim, now);
+  addRequest(queue, request);
+  if (request.claim !== undefined) beginClaim(queue, request.claim, now);
   return request;
 }
 
@@ -124,7 +127,7 @@ const CLAIM: Claim = {
 };
 
 /** Returns a drain's budget that allows everything, except for the given limits. */
-function budget(of: Partial<Budget> = {}): Budget {
+function budget(of: Partial<Budget<QueueState>> = {}): Budget<QueueState> {
   return {
     roomFor: (_, wanted) => wanted,
     roomToStart: (_, jobs) => jobs.length,
@@ -166,7 +169,7 @@ describe("claims", () => {
     // The broker reports new work meanwhile.
     queue.pollNow();
     expect(decide(queue, 0)).toEqual({ kind: "wait", until: 5_000 });
-    queue.removeRequest(request);
+    removeRequest(queue, request);
     queue.pausedUntil = 700;
     expect(decide(queue, 0)).toEqual({ kind: "wait", until: 700 });
     // The same claim is sent again, because it may have taken jobs.
@@ -201,7 +204,7 @@ describe("claims", () => {
     // The second verdict waits for the reply to the first.
     expect(decide(queue, 0)).toMatchObject({ kind: "send", claim: { max: 1, maxBytes: 2 } });
     expect(takeVerdicts(queue)).toEqual([]);
-    queue.removeRequest(request);
+    removeRequest(queue, request);
     queue.forgetJob(first);
     expect(decide(queue, 0)).toMatchObject({ kind: "send", claim: { max: 1, maxBytes: 10 } });
   });
@@ -235,7 +238,7 @@ describe("verdicts", () => {
     const renew = takeRenewals(queue, 10_100, false);
     const request = send(queue, { renew }, 10_100);
     expect(decide(queue, 10_100)).toEqual({ kind: "wait", until: 15_100 });
-    queue.removeRequest(request);
+    removeRequest(queue, request);
     queue.extendLease(renew[0] as never, 10_100);
     expect(decide(queue, 10_200).kind).toBe("send");
   });
@@ -303,7 +306,7 @@ describe("a blocked event loop", () => {
     queue.pollAt = AT_ONCE;
     expect(decide(queue, 40_000).kind).toBe("wait");
     queue.waiting.push(...waiting);
-    queue.removeRequest(request);
+    removeRequest(queue, request);
     queue.extendLease(renew[0] as never, 40_000);
     expect(decide(queue, 40_010).kind).toBe("start");
   });
@@ -316,7 +319,7 @@ describe("a blocked event loop", () => {
     queue.worker.blocks.acts(10_000);
     queue.worker.noticeBlock(50_000);
     queue.worker.blocks.hadTurn();
-    queue.removeRequest(request);
+    removeRequest(queue, request);
     queue.extendLease(renew[0] as never, 10_000);
     expect(decide(queue, 50_000).kind).toBe("renew");
   });
@@ -344,7 +347,7 @@ describe("a blocked event loop", () => {
     expect(decide(queue, 1_100).kind).toBe("send");
     const request = send(queue, { verdicts: takeVerdicts(queue) }, 1_100);
     expect(decide(queue, 1_100).kind).toBe("wait");
-    queue.removeRequest(request);
+    removeRequest(queue, request);
     expect(decide(queue, 1_110).kind).toBe("start");
   });
 });
@@ -361,7 +364,7 @@ describe("a stop", () => {
   test("abandons a claim without a reply, if the broker can do that", () => {
     for (const abandons of [true, false]) {
       const queue = idle({ abandons });
-      queue.removeRequest(send(queue, { claim: CLAIM }));
+      removeRequest(queue, send(queue, { claim: CLAIM }));
       queue.pausedUntil = 80;
       queue.worker.phase = "stopping";
       expect(decide(queue, 0)).toEqual({ kind: "wait", until: abandons ? 80 : NEVER });
@@ -418,7 +421,7 @@ describe("a suspect on its last attempt", () => {
 });
 
 describe("a drain", () => {
-  const drain = (of: Partial<Budget> = {}, scene: Scene = {}) =>
+  const drain = (of: Partial<Budget<QueueState>> = {}, scene: Scene = {}) =>
     idle({ worker: new WorkerState(budget(of)), ...scene });
 
   test("ends when a claim returns nothing and no job is left in hand", () => {

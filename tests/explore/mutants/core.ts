@@ -38,7 +38,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "failed-renewal-repeated",
     loses: "a renewal that failed is repeated while it can succeed",
-    file: "src/loop/state.ts",
+    file: "src/loop/queue_state.ts",
     search: "renewalRetryAt(now, this.limits.leaseMs, lease.deadline) ?? NEVER",
     replace: "NEVER",
     tests: ["tests/core/loop/leases.test.ts"],
@@ -62,7 +62,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-verdict-after-loss",
     loses: "no verdict is sent for an expired lease",
-    file: "src/loop/state.ts",
+    file: "src/loop/queue_state.ts",
     search: "this.verdicts = this.verdicts.filter(({ job }) => !isLost(job));",
     replace: "",
     tests: ["tests/core/loop/leases_lost.test.ts", "tests/core/loop/leases.test.ts"],
@@ -79,7 +79,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "blocked-leases-are-asked-for",
     loses: "a lease that expired while the event loop was blocked is not given up unasked",
-    file: "src/loop/state.ts",
+    file: "src/loop/queue_state.ts",
     search: "if (ms >= leaseMarginMs(this.limits.leaseMs))",
     replace: "if (ms < 0)",
     tests: ["tests/core/loop/leases_lost.test.ts"],
@@ -200,7 +200,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "any-clock",
     loses: "a clock that shows less than zero holds nothing back",
-    file: "src/loop/state.ts",
+    file: "src/loop/queue_state.ts",
     search: "pausedUntil = AT_ONCE;",
     replace: "pausedUntil = 0;",
     tests: [REGRESSIONS],
@@ -208,7 +208,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "at-once-on-any-clock",
     loses: "requests leave at once on a clock that shows less than zero",
-    file: "src/loop/state.ts",
+    file: "src/loop/times.ts",
     search: "export const AT_ONCE = Number.NEGATIVE_INFINITY;",
     replace: "export const AT_ONCE = 0;",
     tests: [REGRESSIONS],
@@ -233,10 +233,10 @@ export const CORE: readonly Mutant[] = [
   {
     name: "ack-is-retried-as-an-ack",
     loses: "a failed ack is sent again, and never becomes a retry of a finished job",
-    file: "src/loop/state.ts",
-    search: "if (again.length > 0) this.verdicts = [...again, ...this.verdicts];",
+    file: "src/loop/requests.ts",
+    search: "if (again.length > 0) queue.verdicts = [...again, ...queue.verdicts];",
     replace:
-      'if (again.length > 0) this.verdicts = [...again.map((one) => ({ ...one, verdict: { kind: "retry", delayMs: 0 } as const })), ...this.verdicts];',
+      'if (again.length > 0) queue.verdicts = [...again.map((one) => ({ ...one, verdict: { kind: "retry", delayMs: 0 } as const })), ...queue.verdicts];',
     tests: ["tests/core/loop/errors.test.ts"],
   },
   {
@@ -291,7 +291,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "release-on-stop",
     loses: "jobs that did not start are released without using an attempt",
-    file: "src/loop/state.ts",
+    file: "src/loop/queue_state.ts",
     search: '?.release ?? { kind: "release" }',
     replace: '?.release ?? { kind: "retry", delayMs: 0 }',
     tests: ["tests/core/loop/stop.test.ts"],
@@ -398,7 +398,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "lost-last-chances-block-nothing",
     loses: "a last chance that is lost or released holds nothing back",
-    file: "src/loop/state.ts",
+    file: "src/loop/queue_state.ts",
     search: "if (job.traits.isLastChance && !job.isStarted) this.worker.idleLastChances -= 1;",
     replace: "",
     tests: [REGRESSIONS],

@@ -1,17 +1,16 @@
 /**
- * The state of a worker and of its queues, as plain data with the few steps that change it. `decide` reads
- * it. All times are milliseconds on the platform's clock.
+ * The state of one queue, as plain data with the steps that change its jobs and leases. `decide` reads it.
+ * All times are milliseconds on the platform's clock.
  *
  * @module
  */
 
-import type { BrokerLimits, BrokerQueue, Delivery, QueueSettings, Verdict } from "../broker.ts";
-import type { InContext } from "../platform.ts";
+import type { BrokerLimits, Delivery, Verdict } from "../broker.ts";
 import { Chain } from "../util/linked_list.ts";
-import { BlockWatch } from "./block_watch.ts";
-import type { BudgetEnd, Resource } from "./budget/planning.ts";
-import type { ClaimOptions, ClaimSize, Measured } from "./claim_size.ts";
+import type { BudgetEnd } from "./budget/planning.ts";
+import type { ClaimSize } from "./claim_size.ts";
 import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "./lease_times.ts";
+import type { LoopOptions, QueueStateOptions } from "./options.ts";
 import {
   type Claim,
   type HandlerCall,
@@ -24,64 +23,8 @@ import {
   type SavingJob,
   verdictSize,
 } from "./records.ts";
-
-export const NEVER = Number.POSITIVE_INFINITY;
-/** A time that has come on any clock. A clock may start below zero. */
-export const AT_ONCE = Number.NEGATIVE_INFINITY;
-
-/**
- * The uses of a drain's requests. Each has to leave enough for those below it.
- *
- * - `optional`: anything that can wait or be left out. It also leaves what running handlers may need.
- * - `claim`: a claim that is sent again, or a job's read of another queue.
- * - `work`: a running job cannot go on without it.
- * - `renewal`: keeps the leases of running jobs.
- * - `verdicts`: the last ones of the drain.
- */
-export type RequestKind = "claim" | "optional" | "work" | "renewal" | "verdicts";
-
-/** The questions that the loop asks of a drain's budget. `DrainBudget` answers them. A worker has none. */
-export interface Budget {
-  /** Returns how many of the `wanted` jobs a claim may ask for: 0 if it has to wait, or what is used up. */
-  roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd;
-  /** Returns how many of these jobs may start in one call: 0 if they have to wait, or what is used up. */
-  roomToStart(queue: QueueState, jobs: readonly HeldJob[], now: number): number | BudgetEnd;
-  /** True if requests are left for this. */
-  affords(request: RequestKind, queue: QueueState): boolean;
-  /** True if the leases of a queue have to be renewed late, to save requests. */
-  renewsLate(queue: QueueState, now: number): boolean;
-  /** Returns the shortest pause after a failed request, in milliseconds. */
-  leastPauseMs(queue: QueueState, failedAt: number): number;
-  /** Returns when to poll a queue that was found empty, while the drain goes on for other jobs. */
-  nextPollAt(queue: QueueState, emptyPolls: number, now: number): number;
-  /** True if the drain goes on for a job of this queue that is not due yet. */
-  waitsFor(queue: QueueState): boolean;
-  /** Call when a claim has returned. */
-  claimed(queue: QueueState, deliveries: readonly Delivery[]): void;
-  started(queue: QueueState, call: HandlerCall): void;
-  /**
-   * Call when a handler call has ended. If a whole budget was too small for it, returns the error that
-   * costs its jobs an attempt.
-   *
-   * @param wasRefused True if the budget refused it a request or a step.
-   */
-  ran(queue: QueueState, call: HandlerCall, wasRefused: boolean, cutShort?: CutShort): string | undefined;
-  /** Returns what an earlier drain measured of a queue and left in its memo. */
-  readMemo(queue: BrokerQueue): Measured | undefined;
-  /** Returns a text to keep with the queue for the next drain. */
-  memo(queue: QueueState): string | undefined;
-}
-
-/** Describes a call that the end of the budget interrupted before it had saved any work. */
-export interface CutShort {
-  readonly lacked: Resource;
-  /** True if it made requests that it leaves out after a long call. It may fit then. */
-  readonly hadOptionalRequests: boolean;
-  /** Stores that its jobs used much of a budget in vain. Returns how often they all have. */
-  countLongCall(): number;
-  /** Stores with its first job how many requests were too few. */
-  noteRequests(): void;
-}
+import { AT_ONCE, NEVER } from "./times.ts";
+import type { WorkerState } from "./worker_state.ts";
 
 /** The runner's own work on a queue, beside its jobs. A drain does not end while that is busy. */
 interface Upkeep {
@@ -93,125 +36,8 @@ interface Upkeep {
   readonly isDone: boolean;
 }
 
-export class WorkerState {
-  readonly queues: QueueState[] = [];
-  readonly budget: Budget | undefined;
-  /**
-   * - `stopping`: nothing is claimed or started, and running handlers may finish.
-   * - `interrupting`: handlers get no more time, and their signals are aborted.
-   * - `flushing`: no handler is waited for any more, and the last verdicts are sent.
-   */
-  phase: "running" | "stopping" | "interrupting" | "flushing" = "running";
-  /** The queues that need the worker for themselves. The first of them has it. See last_chances.ts. */
-  readonly aloneLine: QueueState[] = [];
-  /** The number of last chances in hand that do not run. Nothing else may start: it could kill the worker. */
-  idleLastChances = 0;
-  /** Handlers start in it. The loop itself has the context of the request or job that last woke it. */
-  inEmptyContext: InContext | undefined;
-  /** Calls the app's other functions in it, if the platform can enter it at once. */
-  readonly apart = <T>(run: () => T): T =>
-    this.inEmptyContext?.(() => true) === true ? (this.inEmptyContext(run) as T) : run();
-  readonly blocks = new BlockWatch();
-  /** How long the event loop was blocked, if no event has reported it yet. */
-  blockedMs = 0;
-  /** True if the last handler that was called kept the event loop busy for long. */
-  isComputing = false;
-  /** Called when a queue that is not open has new jobs. */
-  onUnopened: ((queueName: string) => void) | undefined;
-
-  constructor(budget?: Budget) {
-    this.budget = budget;
-  }
-
-  get isDrain(): boolean {
-    return this.budget !== undefined;
-  }
-
-  /** True if requests are left for this. Only a drain can run out of them. */
-  canAfford(request: RequestKind, queue: QueueState): boolean {
-    return this.budget?.affords(request, queue) ?? true;
-  }
-
-  /**
-   * Call after code that may have blocked the event loop. Requests and leases that ran out meanwhile get
-   * another chance.
-   */
-  noticeBlock(now: number): void {
-    const ms = this.blocks.notice(now);
-    if (ms === undefined) return;
-    // If no handler runs, the whole machine was paused.
-    if (this.running > 0) this.blockedMs = Math.max(this.blockedMs, ms);
-    for (const queue of this.queues) queue.wasBlocked(ms, now);
-  }
-
-  /** Polls a queue again. Call when a job of this worker has enqueued others there. */
-  pollAgain(queueName: string): void {
-    const queue = this.queues.find(({ name }) => name === queueName);
-    if (queue === undefined) return this.onUnopened?.(queueName);
-    if (queue.stoppedTaking === "empty") queue.stoppedTaking = undefined;
-    queue.pollNow();
-  }
-
-  get running(): number {
-    let running = 0;
-    for (const queue of this.queues) running += queue.calls.size;
-    return running;
-  }
-
-  /** True while a drain has jobs in hand, or waits for one. Its empty queues are polled until then. */
-  get hasWork(): boolean {
-    return this.queues.some(
-      (queue) =>
-        queue.heldCount > 0 ||
-        queue.calls.size > 0 ||
-        (queue.takesJobs && (!queue.wasEmpty || this.budget?.waitsFor(queue))),
-    );
-  }
-
-  get holdsNoLease(): boolean {
-    return this.queues.every((queue) => queue.holdsNoLease);
-  }
-}
-
-/** The options of a queue that the loop needs. Times are in milliseconds. */
-export interface LoopOptions extends ClaimOptions {
-  /** The most jobs of one handler call, and how long a worker waits for that many. */
-  readonly batchSize: number;
-  readonly batchWaitMs: number;
-  /** How long a handler may run before it is aborted. */
-  readonly timeoutMs: number | undefined;
-  /** How long a verdict may wait for a request that takes it along. */
-  readonly settleWithinMs: number;
-  /** The first and the longest gap between polls, and the gap while the broker reports new work. */
-  readonly pollMinMs: number;
-  readonly pollMaxMs: number;
-  readonly safetyPollMs: number;
-  /** False if leases are never renewed. */
-  readonly renew: boolean;
-  readonly settings: QueueSettings;
-}
-
-export interface QueueStateOptions {
-  readonly name: string;
-  readonly options: LoopOptions;
-  readonly limits: BrokerLimits;
-  readonly claimSize: ClaimSize;
-  /** True if one request can settle, renew and claim. */
-  readonly exchanges: boolean;
-  /** True if the broker holds claims open until a job comes. */
-  readonly waits: boolean;
-  /** True if a lease can be given up by its id. */
-  readonly abandons: boolean;
-  /** True if the broker holds an expired lease until another claim takes its jobs. */
-  readonly fenced: boolean;
-  /** True if the broker can save a text with a job. */
-  readonly saves: boolean;
-  /** The most bytes of bodies to hold. */
-  readonly maxBytes: number;
-}
-
 export class QueueState<Call extends HandlerCall = HandlerCall> {
-  readonly worker: WorkerState;
+  readonly worker: WorkerState<QueueState>;
   readonly name: string;
   readonly options: LoopOptions;
   readonly limits: BrokerLimits;
@@ -307,7 +133,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** True if the broker refused the worker. Nothing is sent any more. */
   isRefused = false;
 
-  constructor(worker: WorkerState, options: QueueStateOptions) {
+  constructor(worker: WorkerState<QueueState>, options: QueueStateOptions) {
     this.worker = worker;
     this.name = options.name;
     this.options = options.options;
@@ -329,6 +155,11 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   get isClaiming(): boolean {
     return this.requests.some(({ claim }) => claim !== undefined);
+  }
+
+  /** True while saved work is in flight. Newer work waits for the reply, and is then sent together. */
+  get isSaving(): boolean {
+    return this.requests.some(({ saves }) => saves.length > 0);
   }
 
   /** The last claim, if it failed. It may hold jobs that the worker does not know of. */
@@ -602,49 +433,5 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   #removeLease(lease: Lease): void {
     const index = this.leases.indexOf(lease);
     if (index >= 0) this.leases.splice(index, 1);
-  }
-
-  // --- requests ---
-
-  /** True while saved work is in flight. Newer work waits for the reply, and is then sent together. */
-  get isSaving(): boolean {
-    return this.requests.some(({ saves }) => saves.length > 0);
-  }
-
-  addRequest(request: Request): void {
-    this.requests.push(request);
-    this.attendAt(request.deadline);
-  }
-
-  /** Call when a claim is sent. Its reply says when to poll next. */
-  beginClaim(claim: Claim, sentAt: number): void {
-    this.unansweredClaim = claim;
-    this.pollAt = NEVER;
-    this.lateClaimAt = NEVER;
-    this.expectsWake = false;
-    this.wasStuck = false;
-    this.toRetake = this.toRetake ? undefined : 0;
-    this.foundEmpty = false;
-    if (this.retryAt <= sentAt) this.retryAt = NEVER;
-  }
-
-  /** Removes a request that was answered or failed. Returns false if it was removed before. */
-  removeRequest(request: Request): boolean {
-    const index = this.requests.indexOf(request);
-    if (index < 0) return false;
-    this.requests.splice(index, 1);
-    this.attentionAt = AT_ONCE;
-    for (const { job } of request.verdicts) job.lease.settling -= 1;
-    return true;
-  }
-
-  /**
-   * Call when verdicts could not be sent. They are sent again, before all others. Returns the jobs whose
-   * lease has ended meanwhile.
-   */
-  putBack(verdicts: readonly OutgoingVerdict[]): HeldJob[] {
-    const again = verdicts.filter(({ job }) => !job.lease.isLost);
-    if (again.length > 0) this.verdicts = [...again, ...this.verdicts];
-    return verdicts.filter(({ job }) => job.lease.isLost).map(({ job }) => job);
   }
 }

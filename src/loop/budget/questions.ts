@@ -1,0 +1,63 @@
+/**
+ * The questions that the loop asks of a drain's budget.
+ *
+ * @module
+ */
+import type { BrokerQueue, Delivery } from "../../broker.ts";
+import type { Measured } from "../claim_size.ts";
+import type { HandlerCall, HeldJob } from "../records.ts";
+import type { BudgetEnd, Resource } from "./planning.ts";
+
+/**
+ * The uses of a drain's requests. Each has to leave enough for those below it.
+ *
+ * - `optional`: anything that can wait or be left out. It also leaves what running handlers may need.
+ * - `claim`: a claim that is sent again, or a job's read of another queue.
+ * - `work`: a running job cannot go on without it.
+ * - `renewal`: keeps the leases of running jobs.
+ * - `verdicts`: the last ones of the drain.
+ */
+export type RequestKind = "claim" | "optional" | "work" | "renewal" | "verdicts";
+
+/** `DrainBudget` answers these for a `QueueState`. A worker has no budget. */
+export interface Budget<Queue> {
+  /** Returns how many of the `wanted` jobs a claim may ask for: 0 if it has to wait, or what is used up. */
+  roomFor(queue: Queue, wanted: number, now: number): number | BudgetEnd;
+  /** Returns how many of these jobs may start in one call: 0 if they have to wait, or what is used up. */
+  roomToStart(queue: Queue, jobs: readonly HeldJob[], now: number): number | BudgetEnd;
+  /** True if requests are left for this. */
+  affords(request: RequestKind, queue: Queue): boolean;
+  /** True if the leases of a queue have to be renewed late, to save requests. */
+  renewsLate(queue: Queue, now: number): boolean;
+  /** Returns the shortest pause after a failed request, in milliseconds. */
+  leastPauseMs(queue: Queue, failedAt: number): number;
+  /** Returns when to poll a queue that was found empty, while the drain goes on for other jobs. */
+  nextPollAt(queue: Queue, emptyPolls: number, now: number): number;
+  /** True if the drain goes on for a job of this queue that is not due yet. */
+  waitsFor(queue: Queue): boolean;
+  /** Call when a claim has returned. */
+  claimed(queue: Queue, deliveries: readonly Delivery[]): void;
+  started(queue: Queue, call: HandlerCall): void;
+  /**
+   * Call when a handler call has ended. If a whole budget was too small for it, returns the error that
+   * costs its jobs an attempt.
+   *
+   * @param wasRefused True if the budget refused it a request or a step.
+   */
+  ran(queue: Queue, call: HandlerCall, wasRefused: boolean, cutShort?: CutShort): string | undefined;
+  /** Returns what an earlier drain measured of a queue and left in its memo. */
+  readMemo(queue: BrokerQueue): Measured | undefined;
+  /** Returns a text to keep with the queue for the next drain. */
+  memo(queue: Queue): string | undefined;
+}
+
+/** Describes a call that the end of the budget interrupted before it had saved any work. */
+export interface CutShort {
+  readonly lacked: Resource;
+  /** True if it made requests that it leaves out after a long call. It may fit then. */
+  readonly hadOptionalRequests: boolean;
+  /** Stores that its jobs used much of a budget in vain. Returns how often they all have. */
+  countLongCall(): number;
+  /** Stores with its first job how many requests were too few. */
+  noteRequests(): void;
+}

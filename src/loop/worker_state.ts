@@ -1,0 +1,102 @@
+/**
+ * The state that the queues of a worker or a drain share.
+ *
+ * @module
+ */
+import type { InContext } from "../platform.ts";
+import { BlockWatch } from "./block_watch.ts";
+import type { BudgetEnd } from "./budget/planning.ts";
+import type { Budget, RequestKind } from "./budget/questions.ts";
+
+/** The part of `QueueState` that its worker needs. */
+interface QueueFacts {
+  readonly name: string;
+  readonly calls: { readonly size: number };
+  readonly heldCount: number;
+  readonly takesJobs: boolean;
+  readonly wasEmpty: boolean;
+  readonly holdsNoLease: boolean;
+  stoppedTaking: BudgetEnd | "empty" | undefined;
+  pollNow(): void;
+  wasBlocked(ms: number, now: number): void;
+}
+
+export class WorkerState<Queue extends QueueFacts> {
+  readonly queues: Queue[] = [];
+  readonly budget: Budget<Queue> | undefined;
+  /**
+   * - `stopping`: nothing is claimed or started, and running handlers may finish.
+   * - `interrupting`: handlers get no more time, and their signals are aborted.
+   * - `flushing`: no handler is waited for any more, and the last verdicts are sent.
+   */
+  phase: "running" | "stopping" | "interrupting" | "flushing" = "running";
+  /** The queues that need the worker for themselves. The first of them has it. See last_chances.ts. */
+  readonly aloneLine: Queue[] = [];
+  /** The number of last chances in hand that do not run. Nothing else may start: it could kill the worker. */
+  idleLastChances = 0;
+  /** Handlers start in it. The loop itself has the context of the request or job that last woke it. */
+  inEmptyContext: InContext | undefined;
+  /** Calls the app's other functions in it, if the platform can enter it at once. */
+  readonly apart = <T>(run: () => T): T =>
+    this.inEmptyContext?.(() => true) === true ? (this.inEmptyContext(run) as T) : run();
+  readonly blocks = new BlockWatch();
+  /** How long the event loop was blocked, if no event has reported it yet. */
+  blockedMs = 0;
+  /** True if the last handler that was called kept the event loop busy for long. */
+  isComputing = false;
+  /** Called when a queue that is not open has new jobs. */
+  onUnopened: ((queueName: string) => void) | undefined;
+
+  constructor(budget?: Budget<Queue>) {
+    this.budget = budget;
+  }
+
+  get isDrain(): boolean {
+    return this.budget !== undefined;
+  }
+
+  /** True if requests are left for this. Only a drain can run out of them. */
+  canAfford(request: RequestKind, queue: Queue): boolean {
+    return this.budget?.affords(request, queue) ?? true;
+  }
+
+  /**
+   * Call after code that may have blocked the event loop. Requests and leases that ran out meanwhile get
+   * another chance.
+   */
+  noticeBlock(now: number): void {
+    const ms = this.blocks.notice(now);
+    if (ms === undefined) return;
+    // If no handler runs, the whole machine was paused.
+    if (this.running > 0) this.blockedMs = Math.max(this.blockedMs, ms);
+    for (const queue of this.queues) queue.wasBlocked(ms, now);
+  }
+
+  /** Polls a queue again. Call when a job of this worker has enqueued others there. */
+  pollAgain(queueName: string): void {
+    const queue = this.queues.find(({ name }) => name === queueName);
+    if (queue === undefined) return this.onUnopened?.(queueName);
+    if (queue.stoppedTaking === "empty") queue.stoppedTaking = undefined;
+    queue.pollNow();
+  }
+
+  get running(): number {
+    let running = 0;
+    for (const queue of this.queues) running += queue.calls.size;
+    return running;
+  }
+
+  /** True while a drain has jobs in hand, or waits for one. Its empty queues are polled until then. */
+  get hasWork(): boolean {
+    return this.queues.some(
+      (queue) =>
+        queue.heldCount > 0 ||
+        queue.calls.size > 0 ||
+        (queue.takesJobs && (!queue.wasEmpty || this.budget?.waitsFor(queue))),
+    );
+  }
+
+  get holdsNoLease(): boolean {
+    return this.queues.every((queue) => queue.holdsNoLease);
+  }
+}
