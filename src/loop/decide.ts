@@ -60,8 +60,14 @@ const FEW_VERDICTS = 64;
 
 /**
  * Returns the next action for a queue. The rules are tried in order, and the first one that applies counts.
+ *
+ * @param pollAt When an empty queue is due for its next claim.
  */
-export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: number): Action<Call> {
+export function decide<Call extends HandlerCall>(
+  queue: QueueState<Call>,
+  now: number,
+  pollAt: number = queue.pollAt,
+): Action<Call> {
   // Nothing is sent to a broker that refused the worker.
   if (queue.isRefused) return { kind: "wait", until: NEVER };
   // Code kept the event loop busy. Replies may have arrived that nobody has read.
@@ -82,7 +88,7 @@ export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: n
   if (queue.foundEmpty && queue.takesJobs && queue.holdsNoLease && !queue.worker.hasWork)
     return { kind: "stopTaking", why: queue.upkeep?.isCutShort ? "requests" : "empty" };
 
-  const claimAt = nextClaimAt(queue, now);
+  const claimAt = nextClaimAt(queue, now, pollAt);
   // A claim depends on how long the last jobs took. While all slots are busy, their successors show that.
   if (queue.takesJobs && queue.claimSize.isUnmeasured && (claimAt <= now || queue.freeSlots > 0))
     return YIELD;
@@ -91,7 +97,7 @@ export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: n
   const settleAt = verdictsAt(queue);
   if (settleAt <= now) return planSettle(queue);
   const saveAt = savesAt(queue);
-  if (saveAt <= now) return queue.worker.canAfford("work", queue) ? SEND : planEndForRequests(queue);
+  if (saveAt <= now) return queue.canAfford("work") ? SEND : planEndForRequests(queue);
   const abandonAt = abandonsAt(queue);
   if (abandonAt <= now && queue.failedClaim) return { kind: "abandon", leaseId: queue.failedClaim.leaseId };
   // A claim that is due but has no room waits for something to happen.
@@ -117,7 +123,7 @@ function planOverdue<Call extends HandlerCall>(
 ): Action<Call> | undefined {
   if (now < queue.attentionAt) return undefined;
   const { worker, limits } = queue;
-  const canRenew = worker.canAfford("renewal", queue);
+  const canRenew = queue.canAfford("renewal");
   const lateShare = !canRenew ? ABORT_SHARE : worker.budget?.renewsLate(queue, now) ? LATE_RENEWAL_SHARE : 0;
   let next = NEVER;
   for (const lease of queue.leases) {
@@ -154,7 +160,7 @@ function planEndForRequests(queue: QueueState, expiring?: Lease): Action {
 
 /** True if a drain has only the requests left that it keeps for its running jobs and its last verdicts. */
 function isShortOfRequests(queue: QueueState): boolean {
-  return !queue.worker.canAfford("optional", queue);
+  return !queue.canAfford("optional");
 }
 
 /** True if another try of a failed request would take the requests of running handlers. */
@@ -244,7 +250,7 @@ function planEndOfClaimWait({ worker, unansweredClaim }: QueueState): Action | u
 }
 
 /** Returns when to send the next claim. */
-function nextClaimAt(queue: QueueState, now: number): number {
+function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
   const { worker, waiting } = queue;
   if (!queue.takesJobs || queue.isClaiming) return NEVER;
   // A drain saves a request if its claim finds the jobs that upkeep is adding.
@@ -268,7 +274,7 @@ function nextClaimAt(queue: QueueState, now: number): number {
   if (worker.isDrain && queue.holdsNoLease && !queue.foundEmpty) return AT_ONCE;
   // The late claim has to see what those verdicts change.
   const lateAt = queue.lateClaimAt !== NEVER && queue.hasVerdictsInFlight ? NEVER : queue.lateClaimAt;
-  return Math.min(queue.pollAt, queue.retryAt, lateAt);
+  return Math.min(pollAt, queue.retryAt, lateAt);
 }
 
 /** True if a claim could reach the broker before the verdicts, and so take newer jobs than those released. */
@@ -284,7 +290,7 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   const { budget } = worker;
   if (failedClaim !== undefined) {
     // Sent again under the same id, it brings the jobs that it took the first time.
-    return worker.canAfford("claim", queue)
+    return queue.canAfford("claim")
       ? { kind: "send", claim: failedClaim }
       : { kind: "stopTaking", why: "requests" };
   }
@@ -372,5 +378,5 @@ function savesAt(queue: QueueState): number {
 
 /** Sends the verdicts. If a drain has no request left for them, it drops them. */
 function planSettle(queue: QueueState): Action {
-  return queue.worker.canAfford("verdicts", queue) ? SEND : { kind: "dropVerdicts" };
+  return queue.canAfford("verdicts") ? SEND : { kind: "dropVerdicts" };
 }

@@ -9,15 +9,19 @@
  *
  * @module
  */
+
+import type { Broker } from "../broker.ts";
 import { OutOfBudgetError, WorkerStoppedError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
-import type { DrainBudget } from "./budget/budget.ts";
+import { DrainBudget } from "./budget/budget.ts";
+import type { DrainLimits, Spent } from "./budget/planning.ts";
 import type { LoopEvent } from "./events.ts";
 import type { Loop, StopTimes } from "./loop.ts";
 import { Outage } from "./outage.ts";
 import type { QueueState } from "./queue_state.ts";
 import { RateChecks } from "./rate_checks.ts";
 import { NEVER } from "./times.ts";
+import type { BudgetView } from "./views.ts";
 
 /** Work of a drain beyond its open queues, such as queues that wait for their turn. */
 interface OtherWork {
@@ -44,7 +48,24 @@ interface DrainPlan {
   readonly onStart?: () => void;
 }
 
-export class Drain {
+export interface PreparedDrain {
+  readonly budget: BudgetView;
+  /** Returns the drain of the loop that was given this budget. */
+  readonly drainOf: (loop: Loop) => Readonly<Drain>;
+}
+
+/** Starts a drain's budget. Its time runs from now on. */
+export function prepareDrain(
+  platform: Platform,
+  broker: Broker,
+  limits: DrainLimits,
+  spent?: Spent,
+): PreparedDrain {
+  const budget = new DrainBudget(platform, broker, limits, spent);
+  return { budget, drainOf: (loop) => new Drain(loop, budget, platform) };
+}
+
+class Drain {
   /** The broker's error, if that has ended the drain. */
   failure: Error | undefined;
   readonly #rates: RateChecks;
@@ -58,7 +79,7 @@ export class Drain {
     this.#budget = budget;
     this.#platform = platform;
     this.#rates = new RateChecks(loop, budget);
-    this.#outage = new Outage(loop.state.queues);
+    this.#outage = new Outage(budget.queues);
   }
 
   /** Call with the events of all queues. */
@@ -68,15 +89,15 @@ export class Drain {
     if (event.type !== "brokerError") return;
     if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.requests.hitLimit(true);
     if (event.retryInMs === undefined) return;
-    this.#budget.whole.hadErrors = true;
+    this.#budget.noteError();
     if (this.#outage.failed(event.error, this.#platform.now())) this.failure ??= event.error;
   };
 
   /** Lets the drain last until this time, if that is later than its end. */
   extendTo(at: number): void {
-    const { phase, queues } = this.#loop.state;
-    if (phase !== "running") return;
-    this.#budget.time.extendTo(at);
+    const { time, queues } = this.#budget;
+    if (this.#loop.state.phase !== "running") return;
+    time.extendTo(at);
     for (const queue of queues) if (queue.stoppedTaking === "time") queue.stoppedTaking = undefined;
   }
 
@@ -91,7 +112,7 @@ export class Drain {
       loop.beginStop(graceMs());
     };
     const isCutOff = (): boolean => this.failure !== undefined || signal?.aborted === true;
-    const isOver = (): boolean => isCutOff() || (loop.state.queues.every(isDrained) && other.isDone);
+    const isOver = (): boolean => isCutOff() || (budget.queues.every(isDrained) && other.isDone);
     signal?.addEventListener("abort", beginStop);
     try {
       if (signal?.aborted !== true) await loop.start();
@@ -127,7 +148,7 @@ export class Drain {
   /** Takes no more jobs, and waits for the handlers whose leases last. Returns true if the time ends first. */
   async #letHandlersFinish(signal: AbortSignal | undefined): Promise<boolean> {
     const loop = this.#loop;
-    const isDone = (): boolean => signal?.aborted === true || !loop.state.queues.some(runsLeasedJob);
+    const isDone = (): boolean => signal?.aborted === true || !this.#budget.queues.some(runsLeasedJob);
     loop.beginStop(NEVER);
     await loop.until(this.#budget.time.workEndsAt, isDone);
     return !isDone();

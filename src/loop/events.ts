@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Verdict } from "../broker.ts";
+import type { Delivery, Verdict } from "../broker.ts";
 
 /** An event of one queue's loop. */
 export type LoopEvent =
@@ -14,8 +14,6 @@ export type LoopEvent =
       readonly leaseId: string;
       readonly asked: number;
       readonly got: number;
-      /** How many of them are schedules. These are no jobs, so they have no other events. Unset if none. */
-      readonly schedules?: number;
       /**
        * In how many milliseconds another claim can find a job: when one is due, a limit allows it, or a lease
        * ends. Unset if there is none, if the broker cannot tell, or if it may only be the lease of this
@@ -65,6 +63,9 @@ export type LoopEvent =
   | { readonly type: "refused"; readonly queue: string; readonly error: Error }
   /** The queue was empty. The worker polls again after `nextLookMs`, or when the broker reports new work. */
   | { readonly type: "idle"; readonly queue: string; readonly nextLookMs: number };
+
+/** Receives an event. That of a claim comes with its deliveries. */
+export type EmitEvent = (event: LoopEvent, deliveries?: readonly Delivery[]) => void;
 
 /** Returns how events report a verdict. A job that waits has not failed, so it counts as released. */
 export function reportedAs(verdict: Verdict): Verdict["kind"] {

@@ -52,12 +52,3 @@ export function isDoneAlone(queue: QueueState): boolean {
   const { worker, releasedLastChances } = queue;
   return worker.aloneLine[0] === queue && releasedLastChances === 0 && worker.holdsNoLease;
 }
-
-/** Leaves the line, so that the queues share the worker again. */
-export function leaveAloneLine(queue: QueueState): void {
-  const { aloneLine } = queue.worker;
-  const index = aloneLine.indexOf(queue);
-  if (index >= 0) aloneLine.splice(index, 1);
-  queue.releasedLastChances = 0;
-  queue.othersAlone = 0;
-}

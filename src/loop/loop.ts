@@ -2,7 +2,7 @@
  * The consume loop. It knows the two contracts (`broker.ts`, `platform.ts`) and a {@linkcode Runner}, which
  * calls the handlers. Each queue has a `QueueState`. After every change, the loop asks `decide` for the
  * queue's next action and has its `QueueConsumer` perform it, until all queues wait. One timer ends that
- * wait.
+ * wait. Only this folder changes the state. Other code gets the views and verbs of views.ts.
  *
  * A job goes this way:
  *
@@ -27,18 +27,18 @@
 
 import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
 import type { WorkerStoppedError } from "../errors.ts";
-import type { CancelTimer, Platform } from "../platform.ts";
+import type { CancelTimer, InContext, Platform } from "../platform.ts";
 import { outsideHandlers, settledWithin } from "../util/async.ts";
-import type { Budget } from "./budget/questions.ts";
+import { fromMemo } from "./budget/memo.ts";
 import { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
-import type { LoopEvent } from "./events.ts";
+import type { EmitEvent } from "./events.ts";
 import type { LoopOptions } from "./options.ts";
 import { QueueConsumer } from "./queue_consumer.ts";
 import { QueueState } from "./queue_state.ts";
-import type { HandlerCall } from "./records.ts";
 import type { Runner } from "./runner.ts";
 import { NEVER } from "./times.ts";
+import type { BudgetView, CallView, QueueView, WorkerView } from "./views.ts";
 import { WorkerState } from "./worker_state.ts";
 
 /** How soon after an action the loop checks whether the event loop was blocked, in milliseconds. */
@@ -58,7 +58,7 @@ export interface StopTimes {
   readonly overAt?: number | undefined;
 }
 
-interface QueueToConsume<Call extends HandlerCall> {
+interface QueueToConsume<Call extends CallView> {
   readonly broker: Broker;
   /** The queue, after its `open`. */
   readonly queue: BrokerQueue;
@@ -67,15 +67,16 @@ interface QueueToConsume<Call extends HandlerCall> {
   readonly maxBytes: number;
   /** Begins the ids of leases. */
   readonly leasePrefix?: string | undefined;
-  readonly emit: (event: LoopEvent) => void;
-  readonly createRunner: (state: QueueState<Call>) => Runner<Call>;
+  readonly emit: EmitEvent;
+  readonly createRunner: (state: QueueView<Call>) => Runner<Call>;
 }
+
+export type ConsumerView = Readonly<Pick<QueueConsumer, "claimPaired">>;
 
 /** The consume loop of all queues of a worker or a drain. */
 export class Loop {
-  readonly state: WorkerState<QueueState>;
-  /** In the order of `state.queues`. */
-  readonly brokerQueues: BrokerQueue[] = [];
+  readonly #state: WorkerState<QueueState>;
+  readonly #brokerQueues: BrokerQueue[] = [];
   readonly #platform: Platform;
   readonly #consumers: QueueConsumer[] = [];
   /** The consumers in the order in which they act. */
@@ -91,22 +92,36 @@ export class Loop {
   #cancelYield: CancelTimer | undefined;
   #isClosed = false;
 
-  constructor(platform: Platform, budget?: Budget<QueueState>) {
+  constructor(platform: Platform, budget?: BudgetView, inEmptyContext?: InContext) {
     this.#platform = platform;
-    this.state = new WorkerState(budget);
+    this.#state = new WorkerState<QueueState>(budget, inEmptyContext);
+  }
+
+  get state(): WorkerView {
+    return this.#state;
+  }
+
+  /** In the order of `state.queues`. */
+  get brokerQueues(): readonly BrokerQueue[] {
+    return this.#brokerQueues;
   }
 
   /** Adds a queue. Nothing is claimed before `start` or `poll`. */
-  add<Call extends HandlerCall>(toConsume: QueueToConsume<Call>): QueueConsumer<Call> {
+  add<Call extends CallView>(toConsume: QueueToConsume<Call>): ConsumerView {
     const { broker, queue, options, maxBytes, leasePrefix = "", emit, createRunner } = toConsume;
     const platform = this.#platform;
-    const { budget, isDrain } = this.state;
+    const { budget, isDrain } = this.#state;
     const waits = supports(broker, "waits");
-    const state = new QueueState<Call>(this.state, {
+    const state = new QueueState<Call>(this.#state, {
       name: queue.name,
       options,
       limits: queue.limits,
-      claimSize: new ClaimSize(options, platform.clockStopsDuringCpu, isDrain, budget?.readMemo(queue)),
+      claimSize: new ClaimSize(
+        options,
+        platform.clockStopsDuringCpu,
+        isDrain,
+        budget && fromMemo(queue.memo),
+      ),
       // A claim that waits at the broker would delay the verdicts that are sent with it.
       exchanges: supports(broker, "exchange") && !waits,
       waits,
@@ -115,7 +130,9 @@ export class Loop {
       saves: supports(broker, "save"),
       maxBytes,
     });
+    budget?.add(state, queue.memo);
     const runner = createRunner(state);
+    state.upkeep = runner.upkeep;
     const { changed } = this;
     const consumer = new QueueConsumer({
       platform,
@@ -127,7 +144,7 @@ export class Loop {
       emit,
       changed,
     });
-    this.brokerQueues.push(queue);
+    this.#brokerQueues.push(queue);
     this.#consumers.push(consumer);
     this.#inTurn = this.#consumers;
     return consumer;
@@ -139,12 +156,12 @@ export class Loop {
 
   /** Polls queues now, also those that a drain has found empty. Call only after `start`. */
   poll(names: readonly string[]): void {
-    for (const name of names) this.state.pollAgain(name);
+    for (const name of names) this.#state.pollAgain(name);
     this.changed();
   }
 
   get running(): number {
-    return this.state.running;
+    return this.#state.running;
   }
 
   /**
@@ -192,7 +209,7 @@ export class Loop {
 
   /** Performs what `decide` returns for each queue, then sets the timer for the next pass. */
   #performActions(startedAt: number): void {
-    const { state } = this;
+    const state = this.#state;
     state.blocks.acts(startedAt);
     state.noticeBlock(startedAt);
     let now = startedAt;
@@ -241,7 +258,7 @@ export class Loop {
 
   /** Lets the event loop send, receive and fire timers, then goes on. */
   #yield(now: number): void {
-    const { state } = this;
+    const state = this.#state;
     state.noticeBlock(now);
     this.#stopTimer();
     this.#cancelYield = this.#platform.setTimer(0, () => {
@@ -265,8 +282,8 @@ export class Loop {
    * @param graceMs How long handlers may go on.
    */
   beginStop(graceMs: number): void {
-    if (this.state.phase !== "running") return;
-    this.state.phase = graceMs > 0 ? "stopping" : "interrupting";
+    if (this.#state.phase !== "running") return;
+    this.#state.phase = graceMs > 0 ? "stopping" : "interrupting";
     for (const consumer of this.#consumers) {
       consumer.hurry();
       consumer.giveUpCalls("unstarted");
@@ -295,7 +312,7 @@ export class Loop {
     await wait(times.graceMs, isDone);
     if (!isDone()) {
       const abortedAt = platform.now();
-      this.state.phase = "interrupting";
+      this.#state.phase = "interrupting";
       for (const consumer of this.#consumers) consumer.abortAll(reason);
       // Even with no time left, handlers that end at once get one turn of the event loop.
       await new Promise<void>((resolve) => {
@@ -306,9 +323,9 @@ export class Loop {
       await wait(times.abortWaitMs, isDone);
       for (const consumer of this.#consumers) consumer.giveUpCalls("all");
     }
-    this.state.phase = "flushing";
+    this.#state.phase = "flushing";
     this.changed();
-    await wait(times.settleWaitMs, () => this.state.queues.every((queue) => queue.canClose));
+    await wait(times.settleWaitMs, () => this.#state.queues.every((queue) => queue.canClose));
     await settledWithin(platform, atMost(CLOSE_WAIT_MS), this.close());
   }
 

@@ -45,8 +45,10 @@ const RATE_SLACK = 1.1;
 const LOCAL_GAP_MS = 1_000;
 const REMOTE_GAP_MS = { least: 1_000, most: 5_000 } as const;
 
+type RateFacts = Pick<QueueState, "options" | "dueInMs" | "hasBacklog" | "hadKeys" | "keyGapMs">;
+
 /** True if the queue's last claim probably came back empty because of a rate limit. */
-export function isRateLimited({ options, dueInMs, hasBacklog, keyGapMs = 0 }: QueueState): boolean {
+export function isRateLimited({ options, dueInMs, hasBacklog, keyGapMs = 0 }: RateFacts): boolean {
   const { rate, perKey } = options.settings.rules ?? {};
   return hasBacklog !== false && dueInMs < Math.max(rate?.perMs ?? 0, gapMsOf(perKey), keyGapMs) * RATE_SLACK;
 }
@@ -60,7 +62,7 @@ export function gapMsOf({ rate }: Pick<KeyLimit, "rate"> = {}): number {
  * True if the due time may come from the rate of a single key, which only the broker knows. A drain whose jobs
  * have no keys spends no request on that question.
  */
-export function mayHaveKeyRate(queue: QueueState): boolean {
+export function mayHaveKeyRate(queue: RateFacts): boolean {
   const { keyGapMs, hadKeys, hasBacklog, dueInMs } = queue;
   const isUnknown = keyGapMs === undefined && hadKeys !== false && hasBacklog !== false;
   return isUnknown && dueInMs > 0 && dueInMs < NEVER && !isRateLimited(queue);

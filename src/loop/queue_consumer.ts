@@ -18,9 +18,9 @@ import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
-import type { Action, PlannedClaim } from "./decide.ts";
-import { type LoopEvent, reportedAs } from "./events.ts";
-import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
+import { type Action, decide, type PlannedClaim } from "./decide.ts";
+import { type EmitEvent, type LoopEvent, reportedAs } from "./events.ts";
+import { joinAloneLine } from "./last_chances.ts";
 import { GIVE_BACK_SHARE } from "./lease_times.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import type { QueueState } from "./queue_state.ts";
@@ -46,7 +46,7 @@ import {
 } from "./requests.ts";
 import type { Runner } from "./runner.ts";
 import { type RequestParts, sendRequest, verbOf } from "./send_request.ts";
-import { NEVER } from "./times.ts";
+import { AT_ONCE, NEVER } from "./times.ts";
 
 /** The longest pauses after failed requests, in milliseconds. A stop has little time. */
 const LONGEST_PAUSE_MS = 3_000;
@@ -54,6 +54,9 @@ const LONGEST_PAUSE_STOPPING_MS = 1_000;
 
 /** How long a handler may ignore its timeout before its slot is taken back, in milliseconds. */
 const TIMEOUT_HEED_MS = 2_000;
+
+/** After a paired claim, the next one is delayed by two round trips and this many milliseconds. */
+const LATE_CLAIM_MS = 25;
 
 interface QueueConsumerDeps<Call extends HandlerCall> {
   readonly platform: Platform;
@@ -64,7 +67,7 @@ interface QueueConsumerDeps<Call extends HandlerCall> {
   readonly runner: Runner<Call>;
   /** Begins the ids of leases. */
   readonly leasePrefix: string;
-  readonly emit: (event: LoopEvent) => void;
+  readonly emit: EmitEvent;
   /** See `Loop.changed`. */
   readonly changed: (now?: number) => void;
 }
@@ -128,16 +131,32 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
         this.#abandon(action.leaseId, now);
         break;
       case "leaveAloneLine":
-        leaveAloneLine(state);
+        state.leaveAloneLine();
         break;
       case "stopTaking":
-        state.stoppedTaking = action.why;
-        leaveAloneLine(state);
+        state.stopTaking(action.why);
         // Other queues may have waited for this one.
         this.#deps.changed(now);
         break;
     }
     return now;
+  }
+
+  /**
+   * Lets `pair` send a claim right behind a request that brings work. Returns false if no claim may be sent.
+   *
+   * @param leading That request, if it is one of the loop's.
+   */
+  claimPaired(pair: (sendClaim: () => void) => void, leading?: Request): boolean {
+    const { state } = this;
+    const now = this.#deps.platform.now();
+    const action = decide(state, now, AT_ONCE);
+    if (action.kind !== "send" || action.claim === undefined) return false;
+    pair(() => this.perform(action, now));
+    state.lateClaimAt = now + LATE_CLAIM_MS + 2 * (state.claimSize.roundTripMs ?? 0);
+    state.expectsWake = true;
+    if (leading) leading.followedBy = state.name;
+    return true;
   }
 
   // --- handlers ---
@@ -200,8 +219,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   /** Gives up the lease of a claim that got no reply. If that is not possible, the lease expires. */
   #abandon(leaseId: string, now: number): void {
     const { state } = this;
-    if (state.can.abandons && state.worker.canAfford("verdicts", state))
-      return this.#send({ abandon: leaseId }, now);
+    if (state.can.abandons && state.canAfford("verdicts")) return this.#send({ abandon: leaseId }, now);
     state.unansweredClaim = undefined;
     this.#deps.changed(now);
   }
@@ -276,7 +294,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const { id: jobId, leaseId } = job.delivery;
     state.forgetJob(job);
     if (job.isCancelled) return;
-    if (!job.traits.isUpkeep)
+    if (!job.traits.isSilent)
       this.#deps.emit({ type: "settled", queue: state.name, jobId, leaseId, verdict: reportedAs(verdict) });
     this.#pollTargets(verdict, request);
     this.#runner.left?.(job, verdict, reply);
@@ -322,18 +340,17 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const got = deliveries.length;
     state.unansweredClaim = undefined;
     const traits = deliveries.map((delivery) => this.#runner.traitsOf?.(delivery) ?? ORDINARY_JOB);
-    const upkeep = traits.filter(({ isUpkeep }) => isUpkeep).length;
     const isKnown = got === 0 || nextDueMs === 0 || (nextDueMs ?? 0) > state.limits.leaseMs;
-    emit({
+    const event: LoopEvent = {
       type: "claimed",
       queue: state.name,
       leaseId,
       asked: max,
       got,
-      ...(upkeep > 0 && { schedules: upkeep }),
       ...(nextDueMs !== undefined && isKnown && { nextDueMs }),
       tookMs: now - sentAt,
-    });
+    };
+    emit(event, deliveries);
 
     if (got > 0 && state.waiting.length === 0) state.batchWaitsUntil = now + state.options.batchWaitMs;
     const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, now, traits) : [];
@@ -416,7 +433,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const { state } = this;
     if (state.isRefused) return;
     state.isRefused = true;
-    leaveAloneLine(state);
+    state.leaveAloneLine();
     this.#loseAll("the broker refused the worker");
     emit({ type: "refused", queue: state.name, error });
     changed();
@@ -481,7 +498,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const { state } = this;
     job.pendingEnd?.conclude(false);
     this.#runner.left?.(job);
-    if (!state.forgetJob(job) || job.isCancelled || job.traits.isUpkeep) return;
+    if (!state.forgetJob(job) || job.isCancelled || job.traits.isSilent) return;
     const { id: jobId, leaseId } = job.delivery;
     this.#deps.emit({ type: "lost", queue: state.name, jobId, leaseId, started: job.isStarted });
   }
@@ -489,9 +506,9 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   /** Ends the consumer. Jobs whose verdict the broker has not confirmed count as lost. Never rejects. */
   async close(): Promise<void> {
     const { state } = this;
-    const { unansweredClaim, worker } = state;
+    const { unansweredClaim } = state;
     this.#loseAll("the worker has stopped");
-    if (unansweredClaim === undefined || state.isRefused || !worker.canAfford("verdicts", state)) return;
+    if (unansweredClaim === undefined || state.isRefused || !state.canAfford("verdicts")) return;
     try {
       await this.#deps.queue.abandon?.([unansweredClaim.leaseId]);
     } catch {

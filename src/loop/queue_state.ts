@@ -8,6 +8,7 @@
 import type { BrokerLimits, Delivery, Verdict } from "../broker.ts";
 import { Chain } from "../util/linked_list.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
+import type { CutShort, RequestKind } from "./budget/questions.ts";
 import type { ClaimSize } from "./claim_size.ts";
 import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "./lease_times.ts";
 import type { LoopOptions, QueueStateOptions } from "./options.ts";
@@ -27,7 +28,7 @@ import { AT_ONCE, NEVER } from "./times.ts";
 import type { WorkerState } from "./worker_state.ts";
 
 /** The runner's own work on a queue, beside its jobs. A drain does not end while that is busy. */
-interface Upkeep {
+export interface Upkeep {
   /** True while it has a request in flight. */
   readonly isBusy: boolean;
   /** True if it left work undone, because the worker stopped or had no request left. */
@@ -102,7 +103,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** When a job comes due that this worker sent back for a retry. */
   retryAt = NEVER;
   /**
-   * Set after a claim that travelled with an enqueue, and has probably emptied the queue. Until this time
+   * Set by `QueueConsumer.claimPaired`, whose claim has probably emptied the queue. Until this time
    * verdicts take no claim along, so that the next enqueue can save one.
    */
   lateClaimAt = NEVER;
@@ -151,6 +152,11 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   get freeSlots(): number {
     return this.options.concurrency - this.calls.size;
+  }
+
+  /** True if a slot is free, and no claim may still bring jobs for it. */
+  get lacksJobs(): boolean {
+    return this.freeSlots !== 0 && this.unansweredClaim === undefined;
   }
 
   get isClaiming(): boolean {
@@ -216,11 +222,76 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     if (at < this.attentionAt) this.attentionAt = at;
   }
 
+  // --- polls ---
+
   /** Has the next claim sent as soon as there is room for jobs. */
   pollNow(): void {
     this.pollAt = AT_ONCE;
     this.foundEmpty = false;
     this.wasEmpty = false;
+  }
+
+  /** Like `pollNow`, for work that the broker has reported. The gaps between polls become short again. */
+  wake(): void {
+    this.pollNow();
+    this.emptyPolls = 0;
+  }
+
+  /** Call when the broker reports work. Returns false if a paired claim has probably taken that work. */
+  takeWake(): boolean {
+    const isNews = !this.expectsWake;
+    this.expectsWake = false;
+    return isNews;
+  }
+
+  setWatched(isWatched: boolean): void {
+    this.isWatched = isWatched;
+  }
+
+  // --- a drain's budget ---
+
+  /** True if requests are left for this. Only a drain can run out of them. */
+  canAfford(request: RequestKind): boolean {
+    return this.worker.budget?.affords(request, this) ?? true;
+  }
+
+  /** Returns `Budget.roomFor` for one job at this time. */
+  roomAt(at: number): number | BudgetEnd | undefined {
+    return this.worker.budget?.roomFor(this, 1, at);
+  }
+
+  /** See `Budget.ran`. */
+  chargeCall(call: Call, wasRefused: boolean, cutShort?: CutShort): string | undefined {
+    return this.worker.budget?.ran(this, call, wasRefused, cutShort);
+  }
+
+  /** Makes the drain claim and start no more jobs of this queue. */
+  stopTaking(why: BudgetEnd | "empty"): void {
+    this.stoppedTaking = why;
+    this.leaveAloneLine();
+  }
+
+  /** Leaves the line of last chances, so that the queues share the worker again. */
+  leaveAloneLine(): void {
+    const { aloneLine } = this.worker;
+    const index = aloneLine.indexOf(this);
+    if (index >= 0) aloneLine.splice(index, 1);
+    this.releasedLastChances = 0;
+    this.othersAlone = 0;
+  }
+
+  // --- the runner's own work ---
+
+  noteUpkeep(): void {
+    this.addsUpkeep = true;
+  }
+
+  beginErrand(): void {
+    this.errands += 1;
+  }
+
+  endErrand(): void {
+    this.errands -= 1;
   }
 
   // --- a job's life: addJobs, lineUp, addCall, removeCall, addVerdict, forgetJob ---
@@ -313,6 +384,16 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     if (job.traits.isLastChance) this.worker.idleLastChances -= 1;
   }
 
+  /** Has a running job's work sent by this time. */
+  saveBy(job: SavingJob, at: number): void {
+    this.saves.set(job, Math.min(this.saves.get(job) ?? NEVER, at));
+  }
+
+  /** Call when a job has ended or was aborted. Its verdict takes its work along. */
+  dropSave(job: SavingJob): void {
+    this.saves.delete(job);
+  }
+
   /** Frees the slot of a call that has ended. */
   removeCall(call: Call): void {
     call.isOver = true;
@@ -326,10 +407,27 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     this.verdicts.push({ delivery: job.delivery, verdict, size: verdictSize(verdict), job, since: now });
   }
 
-  /** Gives back jobs that have not started. They lose no attempt. */
-  release(jobs: readonly HeldJob[], now: number): void {
+  setAck(job: HeldJob, ack: Verdict | undefined): void {
+    job.ack = ack;
+  }
+
+  setPendingEnd(job: HeldJob, end: HeldJob["pendingEnd"]): void {
+    job.pendingEnd = end;
+  }
+
+  markNeedsPerson(job: HeldJob): void {
+    job.needsPerson = true;
+  }
+
+  /** Call with jobs that will not start. A drain does not count them. Each still needs a verdict. */
+  skip(jobs: readonly HeldJob[]): void {
     this.unqueue(jobs);
     this.taken -= jobs.length;
+  }
+
+  /** Gives back jobs that have not started. They lose no attempt. */
+  release(jobs: readonly HeldJob[], now: number): void {
+    this.skip(jobs);
     for (const job of jobs) {
       // Drains put a job off only once for its overrun.
       this.addVerdict(job, job.traits.overrun?.release ?? { kind: "release" }, now);
@@ -415,13 +513,21 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     lease.isAskedAgain = false;
   }
 
-  /** Makes a lease due for renewal now. The reply names its jobs that were cancelled. */
-  renewNow(lease: Lease): void {
-    if (lease.isRenewing) lease.isAskedAgain = true;
-    else if (this.options.renew) {
-      lease.renewAt = AT_ONCE;
-      this.attendAt(AT_ONCE);
+  /**
+   * Call when a job may have got a signal or a cancel. Renews its lease now, because the reply names the
+   * cancelled jobs. Returns false if no unfinished job has this id.
+   */
+  recheck(jobId: string): boolean {
+    const jobs = this.findUnfinished(jobId);
+    for (const job of jobs) {
+      job.claimedAt = -Infinity;
+      if (job.lease.isRenewing) job.lease.isAskedAgain = true;
+      else if (this.options.renew) {
+        job.lease.renewAt = AT_ONCE;
+        this.attendAt(AT_ONCE);
+      }
     }
+    return jobs.length > 0;
   }
 
   /** Call when a renewal failed. It is repeated if it can still succeed. */

@@ -21,12 +21,12 @@ export class RateChecks {
 
   /** True if `ask` has a question to send. */
   get areDue(): boolean {
-    const { queues } = this.#loop.state;
+    const { queues } = this.#budget;
     return queues.some(isLimitInDoubt) || queues.some(this.#needsKeyRates);
   }
 
   ask(): void {
-    const { queues } = this.#loop.state;
+    const { queues } = this.#budget;
     for (const queue of queues.filter(isLimitInDoubt)) void this.#checkBacklog(queue);
     for (const queue of queues.filter(this.#needsKeyRates)) void this.#readKeyRates(queue);
   }

@@ -38,8 +38,8 @@ export interface Lease {
 
 /** How the loop has to treat a delivery. The runner reads that from what the job has stored. */
 export interface JobTraits {
-  /** True if it is the runner's own work, and no user's job. It gets no events. */
-  readonly isUpkeep: boolean;
+  /** True if no event reports that it was settled or lost. */
+  readonly isSilent: boolean;
   /** True if it may kill the worker, so that it has to run alone. See last_chances.ts. */
   readonly isLastChance: boolean;
   /** Set if it did not fit into the rest of an earlier drain. `release` makes the broker forget that. */
@@ -48,7 +48,7 @@ export interface JobTraits {
     | undefined;
 }
 
-export const ORDINARY_JOB: JobTraits = { isUpkeep: false, isLastChance: false, overrun: undefined };
+export const ORDINARY_JOB: JobTraits = { isSilent: false, isLastChance: false, overrun: undefined };
 
 /** A job that the worker has claimed and not settled. */
 export interface HeldJob {

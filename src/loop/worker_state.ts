@@ -4,9 +4,9 @@
  * @module
  */
 import type { InContext } from "../platform.ts";
-import { BlockWatch } from "./block_watch.ts";
+import { BlockWatch, LONGEST_TURN_MS } from "./block_watch.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
-import type { Budget, RequestKind } from "./budget/questions.ts";
+import type { Budget } from "./budget/questions.ts";
 
 /** The part of `QueueState` that its worker needs. */
 interface QueueFacts {
@@ -35,29 +35,24 @@ export class WorkerState<Queue extends QueueFacts> {
   /** The number of last chances in hand that do not run. Nothing else may start: it could kill the worker. */
   idleLastChances = 0;
   /** Handlers start in it. The loop itself has the context of the request or job that last woke it. */
-  inEmptyContext: InContext | undefined;
+  readonly inEmptyContext: InContext | undefined;
   /** Calls the app's other functions in it, if the platform can enter it at once. */
   readonly apart = <T>(run: () => T): T =>
     this.inEmptyContext?.(() => true) === true ? (this.inEmptyContext(run) as T) : run();
   readonly blocks = new BlockWatch();
   /** How long the event loop was blocked, if no event has reported it yet. */
-  blockedMs = 0;
+  #blockedMs = 0;
   /** True if the last handler that was called kept the event loop busy for long. */
   isComputing = false;
-  /** Called when a queue that is not open has new jobs. */
-  onUnopened: ((queueName: string) => void) | undefined;
+  #onUnopened: ((queueName: string) => void) | undefined;
 
-  constructor(budget?: Budget<Queue>) {
+  constructor(budget?: Budget<Queue>, inEmptyContext?: InContext) {
     this.budget = budget;
+    this.inEmptyContext = inEmptyContext;
   }
 
   get isDrain(): boolean {
     return this.budget !== undefined;
-  }
-
-  /** True if requests are left for this. Only a drain can run out of them. */
-  canAfford(request: RequestKind, queue: Queue): boolean {
-    return this.budget?.affords(request, queue) ?? true;
   }
 
   /**
@@ -68,14 +63,32 @@ export class WorkerState<Queue extends QueueFacts> {
     const ms = this.blocks.notice(now);
     if (ms === undefined) return;
     // If no handler runs, the whole machine was paused.
-    if (this.running > 0) this.blockedMs = Math.max(this.blockedMs, ms);
+    if (this.running > 0) this.#blockedMs = Math.max(this.#blockedMs, ms);
     for (const queue of this.queues) queue.wasBlocked(ms, now);
+  }
+
+  /** Returns the longest block of the event loop since the last call, in milliseconds. */
+  takeBlockedMs(now: number): number {
+    this.noticeBlock(now);
+    const ms = this.#blockedMs;
+    this.#blockedMs = 0;
+    return ms;
+  }
+
+  /** Call with the time that a handler took to hand control back. */
+  handlerReturnedAfter(ms: number): void {
+    this.isComputing = ms >= LONGEST_TURN_MS;
+  }
+
+  /** Has `listener` called when a queue that is not open has new jobs. */
+  onUnopened(listener: (queueName: string) => void): void {
+    this.#onUnopened = listener;
   }
 
   /** Polls a queue again. Call when a job of this worker has enqueued others there. */
   pollAgain(queueName: string): void {
     const queue = this.queues.find(({ name }) => name === queueName);
-    if (queue === undefined) return this.onUnopened?.(queueName);
+    if (queue === undefined) return this.#onUnopened?.(queueName);
     if (queue.stoppedTaking === "empty") queue.stoppedTaking = undefined;
     queue.pollNow();
   }

@@ -4,14 +4,14 @@
  * @module
  */
 import type { BodyFault } from "../define/body.ts";
-import { HandlerCall, type HeldJob } from "../loop/records.ts";
+import { CallView, type JobView } from "../loop/views.ts";
 import type { ActiveJob } from "./active_job.ts";
 
-export class ActiveCall extends HandlerCall {
+export class ActiveCall extends CallView {
   /** In the order of `held`. */
   readonly jobs: readonly ActiveJob[];
   /** The jobs that the handler was called with. Empty while bodies are validated. */
-  called: readonly HeldJob[] = [];
+  called: readonly JobView[] = [];
   /** The reason why each job's body is invalid. */
   faults: readonly (BodyFault | undefined)[] = [];
   /** Makes the handler return or throw, as `around` sees it. Undefined without `around`. */
@@ -21,7 +21,7 @@ export class ActiveCall extends HandlerCall {
   /** Called when the handler ends after the worker has stopped waiting for it. */
   onLateEnd: (() => void) | undefined;
 
-  constructor(held: readonly HeldJob[], jobs: readonly ActiveJob[], startedAt: number) {
+  constructor(held: readonly JobView[], jobs: readonly ActiveJob[], startedAt: number) {
     super(held, startedAt);
     this.jobs = jobs;
   }

@@ -13,7 +13,11 @@ import type { ErrorReports } from "./error_reports.ts";
 
 /** An event of one queue. */
 export type QueueEvent =
-  | LoopEvent
+  | Exclude<LoopEvent, { type: "claimed" }>
+  | (Extract<LoopEvent, { type: "claimed" }> & {
+      /** How many of `got` are schedules. They are no jobs, and have no other events. Unset if none. */
+      readonly schedules?: number;
+    })
   /** A handler is about to be called with the job. */
   | {
       readonly type: "started";

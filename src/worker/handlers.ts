@@ -17,15 +17,12 @@ import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { untilDeploy, waitsForDeploy } from "../job/running/until_deploy.ts";
 import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../job/saved.ts";
-import type { DrainBudget } from "../loop/budget/budget.ts";
 import type { Resource } from "../loop/budget/planning.ts";
-import type { Budget, CutShort } from "../loop/budget/questions.ts";
+import type { CutShort } from "../loop/budget/questions.ts";
 import { reportedAs } from "../loop/events.ts";
-import { leaveAloneLine } from "../loop/last_chances.ts";
 import { FIRST_RENEWAL_SHARE } from "../loop/lease_times.ts";
-import type { QueueState } from "../loop/queue_state.ts";
-import type { HeldJob } from "../loop/records.ts";
 import type { Runner } from "../loop/runner.ts";
+import type { BudgetView, JobView, QueueView } from "../loop/views.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { ActiveCall } from "./active_call.ts";
@@ -48,9 +45,6 @@ import {
   withWork,
 } from "./verdicts.ts";
 
-/** A handler that keeps the event loop busy for this long computes, in milliseconds. */
-const COMPUTES_MS = 20;
-
 /** The default verdict and the outcome of a job that could not end, because it has unseen signals. */
 const AGAIN: Verdict = { kind: "retry", delayMs: 0, isFree: true };
 const GOES_ON: Outcome = { kind: "waiting", mayBeBusy: false, isFinal: true };
@@ -60,7 +54,7 @@ type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
 export interface HandlerRunnerDeps {
   readonly platform: Platform;
   readonly queue: BrokerQueue;
-  readonly state: QueueState<ActiveCall>;
+  readonly state: QueueView<ActiveCall>;
   readonly callback: QueueHandler["callback"];
   readonly around: Around | undefined;
   /** Undefined if the worker has no schedules. */
@@ -68,7 +62,7 @@ export interface HandlerRunnerDeps {
   readonly context: JobContext<ActiveJob>;
   readonly events: QueueEvents;
   /** Undefined in a long-lived worker. */
-  readonly budget: DrainBudget | undefined;
+  readonly budget: BudgetView | undefined;
   /** Called when the budget has ended in the middle of a handler's work. */
   readonly onCutShort?: ((queue: string, lacked: Resource) => void) | undefined;
   /** See `Loop.changed`. */
@@ -98,7 +92,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
   }
 
   /** Calls the handler with these jobs, or acks those that have expired. Returns the time after that. */
-  start(held: readonly HeldJob[], now: number): number {
+  start(held: readonly JobView[], now: number): number {
     const { platform, state, context } = this.#deps;
     if (held.some(this.#hasExpired)) {
       this.#dropExpired(held.filter(this.#hasExpired), now);
@@ -112,7 +106,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const { inEmptyContext } = state.worker;
     const ended = inEmptyContext ? inEmptyContext(() => this.#call(call)) : this.#call(call);
     const later = platform.now();
-    state.worker.isComputing = later - now >= COMPUTES_MS;
+    state.worker.handlerReturnedAfter(later - now);
     if (isPromise(ended)) void ended.then((outcome) => this.#handlerEnded(call, outcome, platform.now()));
     else this.#handlerEnded(call, ended, later);
     return later;
@@ -129,17 +123,16 @@ export class HandlerRunner implements Runner<ActiveCall> {
     );
   }
 
-  readonly #hasExpired = ({ delivery }: HeldJob): boolean => {
+  readonly #hasExpired = ({ delivery }: JobView): boolean => {
     // A run that has expired is cancelled by its engine, so that it leaves a record.
     if (!(EXPIRES_HEADER in delivery.headers) || this.#deps.context.isWorkflow) return false;
     return !outlivesExpiry(delivery.saved) && hasExpired(delivery, this.#deps.platform.wallNow());
   };
 
   /** Acks jobs that have expired, without running them. */
-  #dropExpired(jobs: readonly HeldJob[], now: number): void {
+  #dropExpired(jobs: readonly JobView[], now: number): void {
     const { state } = this.#deps;
-    state.unqueue(jobs);
-    state.taken -= jobs.length;
+    state.skip(jobs);
     for (const job of jobs) {
       const { id: jobId } = job.delivery;
       // The job may belong to a group. The group does not wait for it.
@@ -152,14 +145,14 @@ export class HandlerRunner implements Runner<ActiveCall> {
    * If no handler may run for this job, adds its verdict and returns true. That is so for schedules, and for
    * jobs that have succeeded here, have a broken record, or have no attempts left.
    */
-  finishUnrun(job: HeldJob, now: number): boolean {
+  finishUnrun(job: JobView, now: number): boolean {
     if (isSchedule(job.delivery)) {
       this.#takeSchedule(job, now);
       return true;
     }
-    const { context } = this.#deps;
+    const { state, context } = this.#deps;
     const { delivery } = job;
-    job.ack = this.lateSuccesses.takeAck(delivery);
+    state.setAck(job, this.lateSuccesses.takeAck(delivery));
     const untouched = job.ack ?? verdictForOtherHandler(delivery, context) ?? verdictForChild(delivery);
     const verdict =
       untouched ??
@@ -170,9 +163,9 @@ export class HandlerRunner implements Runner<ActiveCall> {
     return true;
   }
 
-  #takeSchedule(job: HeldJob, now: number): void {
+  #takeSchedule(job: JobView, now: number): void {
     const { state, takeSchedule, context } = this.#deps;
-    state.taken -= 1;
+    state.skip([job]);
     let why = UNKNOWN_SCHEDULE;
     let cause: unknown;
     try {
@@ -182,14 +175,14 @@ export class HandlerRunner implements Runner<ActiveCall> {
       why = `The schedule cannot be carried out: ${describeThrown(error)}`;
     }
     // Another worker may be able to. Until then the schedule waits, however long it takes.
-    job.needsPerson = true;
+    state.markNeedsPerson(job);
     state.addVerdict(job, untilDeploy(context), now);
     ignoreRejection(context.log?.("error", why, { queue: state.name, schedule: job.delivery.id }));
     context.failed(cause ?? new Error(why), { kind: "schedule", id: job.delivery.id, isFinal: false });
   }
 
   /** Returns the verdict for a job that does not run, with its follow-ups or what it saved before. */
-  #withUnrun(verdict: Verdict, { delivery }: HeldJob): Verdict {
+  #withUnrun(verdict: Verdict, { delivery }: JobView): Verdict {
     const job = new ActiveJob(delivery, this.#deps.context);
     return withWork(this.#deps, job.complete(verdict, { kind: "interrupted" }), job);
   }
@@ -240,9 +233,9 @@ export class HandlerRunner implements Runner<ActiveCall> {
     state.removeCall(call);
     for (const job of call.jobs) {
       job.end();
-      state.saves.delete(job);
+      state.dropSave(job);
     }
-    const cutoff = state.worker.budget && this.#chargeBudget(state.worker.budget, call, ended, now);
+    const cutoff = this.#deps.budget && this.#chargeBudget(call, ended, now);
     const lateEnd = ended.kind === "ignored" ? new Promise<void>((end) => (call.onLateEnd = end)) : undefined;
     if (ended.kind === "threw" && call.jobs.every((job, index) => job.isAcked || call.faults[index]))
       call.jobs.findLast((job) => job.isAcked)?.reportAfterAck(ended.error);
@@ -267,7 +260,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
       const verdict = this.#verdictOf(held, job, outcome, now, lateEnd);
       const ending = job.complete(verdict, outcome, cutoff?.doesNotFit);
       const whole = withWork(this.#deps, ending, job, this.#deps.context.options.keepDone ?? job.keepDone);
-      if (whole.kind === "ack") held.ack = whole;
+      if (whole.kind === "ack") state.setAck(held, whole);
       if (held.isOver) this.lateSuccesses.lost(held);
       else this.#finishJob(held, whole, now, ranMs, ending.outcome, ending.otherwise);
     }
@@ -281,31 +274,25 @@ export class HandlerRunner implements Runner<ActiveCall> {
   }
 
   /** Reports a call's end to the budget. Returns how the budget cut it short, if it did. */
-  #chargeBudget(
-    budget: Budget<QueueState>,
-    call: ActiveCall,
-    ended: Outcome,
-    now: number,
-  ): Cutoff | undefined {
+  #chargeBudget(call: ActiveCall, ended: Outcome, now: number): Cutoff | undefined {
     const { state } = this.#deps;
     if (ended.kind === "threw") call.jobs[0]?.spending?.noticeLimit(ended.error);
     const resource = lackedResource(call, ended);
     // A job that finishes a step in each delivery gets to its end. So does a batch that acks a job.
     const isStuck = resource !== undefined && !call.jobs.some((job) => job.hasNewStep || job.isAcked);
     const wasRefused = call.jobs.some(({ refusal }) => refusal !== undefined);
-    const doesNotFit = budget.ran(state, call, wasRefused, isStuck ? cutShortOf(call, resource) : undefined);
+    const doesNotFit = state.chargeCall(call, wasRefused, isStuck ? cutShortOf(call, resource) : undefined);
     if (resource === undefined) return undefined;
     if (call.hasStarted && !call.jobs[0]?.spending?.isBetweenSteps)
       this.#deps.onCutShort?.(state.name, resource);
-    state.stoppedTaking = resource;
-    leaveAloneLine(state);
+    state.stopTaking(resource);
     if (isStuck && ended.kind === "ignored" && call.jobs.length === 1)
       call.jobs[0]?.stored.setOverran({ overranAfterMs: Math.ceil(now - call.startedAt) });
     return { resource, doesNotFit };
   }
 
   /** @param lateEnd Set if the handler still runs. Resolves when it has ended. */
-  #verdictOf(held: HeldJob, job: ActiveJob, outcome: Outcome, now: number, lateEnd?: Promise<void>): Verdict {
+  #verdictOf(held: JobView, job: ActiveJob, outcome: Outcome, now: number, lateEnd?: Promise<void>): Verdict {
     // Most jobs end like this. They need no context.
     if (outcome.kind === "returned") return ACK;
     const { maxAttempts, retryDelayMs } = this.#deps.context.options;
@@ -330,17 +317,15 @@ export class HandlerRunner implements Runner<ActiveCall> {
   #reportBlock(call: ActiveCall, now: number): void {
     const { worker, limits, name: queue } = this.#deps.state;
     const { leaseMs } = limits;
-    worker.noticeBlock(now);
-    const { blockedMs } = worker;
-    worker.blockedMs = 0;
+    const blockedMs = worker.takeBlockedMs(now);
     if (blockedMs < leaseMs * FIRST_RENEWAL_SHARE) return;
-    const { id: jobId } = (call.held[0] as HeldJob).delivery;
+    const { id: jobId } = (call.held[0] as JobView).delivery;
     this.#deps.events.emit({ type: "blocked", queue, jobId, blockedMs, leaseMs });
   }
 
   /** Adds the job's verdict to those that the next request sends. Reports it once it cannot be refused. */
   #finishJob(
-    job: HeldJob,
+    job: JobView,
     verdict: Verdict,
     now: number,
     ranMs: number,
@@ -357,20 +342,20 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const isUrgent = context.isWorkflow || (isAwaited && state.waiting.length === 0);
     const isHeldUp =
       outcome?.kind === "waiting" ? outcome.isBlocked : outcome?.kind === "retry" && outcome.needsDeploy;
-    if (isHeldUp || waitsForDeploy(verdict)) job.needsPerson = true;
+    if (isHeldUp || waitsForDeploy(verdict)) state.markNeedsPerson(job);
     const trims = verdict.kind === "dead" && context.options.keepDead !== undefined;
     const sent = trims ? withTrim(verdict, this.#deps.platform.randomId()) : verdict;
     state.addVerdict(job, sent, isUrgent ? now - state.options.settleWithinMs : now);
     if (!mayBeRefused(verdict)) return this.#report(job, verdict, ranMs, outcome);
     const conclude = (isRefused: boolean): void => {
-      job.pendingEnd = undefined;
+      state.setPendingEnd(job, undefined);
       if (isRefused) this.#finishJob(job, otherwise, now, ranMs, GOES_ON);
       else this.#report(job, verdict, ranMs, outcome);
     };
-    job.pendingEnd = { ranMs, conclude };
+    state.setPendingEnd(job, { ranMs, conclude });
   }
 
-  #report({ delivery }: HeldJob, verdict: Verdict, ranMs: number, outcome: Outcome | undefined): void {
+  #report({ delivery }: JobView, verdict: Verdict, ranMs: number, outcome: Outcome | undefined): void {
     const event: Writable<Extract<QueueEvent, { type: "finished" }>> = {
       type: "finished",
       queue: this.#deps.state.name,
@@ -414,8 +399,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
   abort(call: ActiveCall, index: number, reason: Error): void {
     const { state } = this.#deps;
     const job = call.jobs[index] as ActiveJob;
-    // The verdict takes along what the job saved.
-    state.saves.delete(job);
+    state.dropSave(job);
     state.worker.apart(() => job.abort(reason));
   }
 

@@ -10,10 +10,8 @@
 import type { BrokerQueue, HistoryWrite } from "../broker.ts";
 import type { DrainEnd } from "../job/running/job_budget.ts";
 import type { LogSink } from "../log.ts";
-import type { DrainBudget } from "../loop/budget/budget.ts";
 import { reportedAs } from "../loop/events.ts";
-import type { QueueState } from "../loop/queue_state.ts";
-import type { Request } from "../loop/records.ts";
+import type { BudgetView, QueueView, RequestView } from "../loop/views.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
 import { COUNTED, type QueueCounters, type QueueEvents } from "./events.ts";
@@ -40,10 +38,10 @@ const ID_LENGTH = 40;
 interface RecorderDeps {
   readonly platform: Platform;
   readonly queue: BrokerQueue;
-  readonly state: QueueState;
+  readonly state: QueueView;
   readonly events: QueueEvents;
   readonly log?: LogSink | undefined;
-  readonly budget: DrainBudget | undefined;
+  readonly budget: BudgetView | undefined;
   /** Identifies the worker or the drain, in all of its queues. */
   readonly writer: string;
 }
@@ -84,7 +82,7 @@ export class HistoryRecorder {
   }
 
   /** Returns what to send with a request, if anything. The request is in the queue's state already. */
-  sendWith({ verdicts, claim }: Request, now: number): SentHistory | undefined {
+  sendWith({ verdicts, claim }: RequestView, now: number): SentHistory | undefined {
     const { state, events } = this.#deps;
     const hasJobs = state.heldCount > 0;
     if (hasJobs) this.#workedAt = now;
@@ -101,7 +99,7 @@ export class HistoryRecorder {
     if (isNewPeriod) this.#periodEndsAt = now + PERIOD_MS;
     this.#notesInPeriod = isNewPeriod ? 1 : this.#notesInPeriod + 1;
     if (state.unfinished > 0) return this.#send(null, now);
-    const end = state.stoppedTaking ?? (claim ? "empty" : state.worker.budget?.roomFor(state, 1, now));
+    const end = state.stoppedTaking ?? (claim ? "empty" : state.roomAt(now));
     return this.#send(typeof end === "string" ? end : "empty", now);
   }
 
@@ -184,7 +182,7 @@ export class HistoryRecorder {
     for (const { verdicts, claim } of this.#deps.state.requests) {
       if (claim !== undefined) counters.claims += 1;
       for (const { job, verdict } of verdicts)
-        if (!job.traits.isUpkeep) counters[COUNTED[reportedAs(verdict)]] += 1;
+        if (!job.traits.isSilent) counters[COUNTED[reportedAs(verdict)]] += 1;
     }
     return counters;
   }

@@ -42,12 +42,12 @@ export class KeyGate {
     if (mark === "") this.#known = NONE;
     if (mark === this.#known.mark || !deliveries.some(mayHaveToWait)) return undefined;
     const store = { queue: queue as RecordQueue, platform, send: this.#send };
-    if (state.worker.canAfford("optional", state))
+    if (state.canAfford("optional"))
       return readPauses(store).then(({ main, ends, holds }) => {
         this.#known = { mark: markOf(main?.version), ends, holds };
       });
     // The drain releases the jobs.
-    state.stoppedTaking = "requests";
+    state.stopTaking("requests");
     return undefined;
   }
 
@@ -97,8 +97,7 @@ export class KeyGate {
       if (verdict !== undefined) state.addVerdict(job, verdict, now);
       return verdict !== undefined;
     });
-    state.unqueue(jobs);
-    state.taken -= jobs.length;
+    state.skip(jobs);
   }
 
   /** Puts a job back until its cancel comes. A drain must not spend its requests on waiting for that. */

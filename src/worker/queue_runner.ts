@@ -15,10 +15,10 @@ import { namedError } from "../define/on_error.ts";
 import { isSchedule, type ScheduleKeeper } from "../define/schedule.ts";
 import { readMembership } from "../job/groups/headers.ts";
 import { attemptOf, isNearLastAttempt, overrunOf, runsAlone } from "../job/saved.ts";
-import { type HeldJob, type JobTraits, ORDINARY_JOB, type Request } from "../loop/records.ts";
+import { type JobTraits, ORDINARY_JOB } from "../loop/records.ts";
 import type { Runner } from "../loop/runner.ts";
 import { sendRequest } from "../loop/send_request.ts";
-import { NEVER } from "../loop/times.ts";
+import type { JobView, RequestView } from "../loop/views.ts";
 import { shownId } from "../names.ts";
 import { ignoreRejection, withDeadline } from "../util/async.ts";
 import type { ActiveCall } from "./active_call.ts";
@@ -40,6 +40,7 @@ interface QueueRunnerDeps extends HandlerRunnerDeps {
 export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
   readonly deps: QueueRunnerDeps;
   readonly keys: KeyGate;
+  readonly upkeep: ScheduleKeeper | undefined;
   readonly #schedules: ScheduleLink;
   watch: WorkWatch | undefined;
   handOver: HandOver | undefined;
@@ -49,17 +50,17 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     this.deps = deps;
     this.keys = new KeyGate(deps);
     this.#schedules = new ScheduleLink(deps, deps.keeper);
-    deps.state.upkeep = deps.keeper;
+    this.upkeep = deps.keeper;
   }
 
   traitsOf(delivery: Delivery): JobTraits {
-    const isUpkeep = isSchedule(delivery);
-    if (!isUpkeep && !delivery.suspect && delivery.saved === undefined) return ORDINARY_JOB;
+    const isSilent = isSchedule(delivery);
+    if (!isSilent && !delivery.suspect && delivery.saved === undefined) return ORDINARY_JOB;
     const { maxAttempts } = this.deps.context.options;
-    return { isUpkeep, isLastChance: isLastChance(delivery, maxAttempts), overrun: overrunOf(delivery) };
+    return { isSilent, isLastChance: isLastChance(delivery, maxAttempts), overrun: overrunOf(delivery) };
   }
 
-  admit(jobs: readonly HeldJob[], reply: ClaimReply, now: number): number {
+  admit(jobs: readonly JobView[], reply: ClaimReply, now: number): number {
     const { platform, state } = this.deps;
     this.handOver?.claimed(reply.deliveries);
     if (jobs.length > 0) {
@@ -71,7 +72,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     return this.#schedules.claimed(reply);
   }
 
-  async send(request: Request): Promise<ExchangeReply> {
+  async send(request: RequestView): Promise<ExchangeReply> {
     const { queue, state, recorder, context } = this.deps;
     // After a failure the history waits, because a note that cannot be stored must not hold up jobs.
     const canRide = state.failures === 0 && request.abandon === undefined;
@@ -101,7 +102,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     }
   }
 
-  left(job: HeldJob, verdict?: Verdict, reply?: ExchangeReply): void {
+  left(job: JobView, verdict?: Verdict, reply?: ExchangeReply): void {
     const { delivery } = job;
     if (verdict === undefined) this.lateSuccesses.lost(job);
     this.earlyRetries.left(job, verdict);
@@ -128,7 +129,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
   /** See {@linkcode JobContext.save}. */
   save(job: ActiveJob, withinMs: number): void {
     const { platform, state, changed } = this.deps;
-    state.saves.set(job, Math.min(state.saves.get(job) ?? NEVER, platform.now() + withinMs));
+    state.saveBy(job, platform.now() + withinMs);
     if (state.calls.size > 1) this.changedSoon();
     else changed();
   }

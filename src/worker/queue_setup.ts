@@ -11,11 +11,10 @@ import type { WorkerQueue } from "../define/worker.ts";
 import { BrokerError, LeaseLostError, notSupported, OutOfBudgetError } from "../errors.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { LogSink } from "../log.ts";
-import type { DrainBudget } from "../loop/budget/budget.ts";
-import type { QueueState } from "../loop/queue_state.ts";
 import { NEVER } from "../loop/times.ts";
+import type { BudgetView, QueueView } from "../loop/views.ts";
 import { shownId } from "../names.ts";
-import type { Platform } from "../platform.ts";
+import type { InContext, Platform } from "../platform.ts";
 import { outsideHandlers, withDeadline } from "../util/async.ts";
 import { Execution } from "../workflow/execution.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -30,6 +29,7 @@ export interface WorkerLoopDeps {
   readonly broker: Broker;
   readonly platform: Platform;
   readonly events: Events;
+  readonly inEmptyContext: InContext | undefined;
   readonly log: LogSink | undefined;
   readonly around: Around | undefined;
   readonly schedules: WorkerSchedules | undefined;
@@ -50,7 +50,7 @@ export interface WorkerLoopDeps {
   readonly writer?: string | undefined;
   /** Begins the ids of leases. */
   readonly leasePrefix?: string;
-  readonly budget?: DrainBudget | undefined;
+  readonly budget?: BudgetView | undefined;
   readonly onCutShort?: HandlerRunnerDeps["onCutShort"];
   /** Repeats the opening of a queue after a failure. Default: one try. */
   readonly retryOpening?: <T>(open: () => Promise<T>) => Promise<T>;
@@ -124,7 +124,7 @@ export function contextOf(
   deps: WorkerLoopDeps,
   { handler, options }: WorkerQueue,
   queue: BrokerQueue,
-  state: QueueState,
+  state: QueueView,
   events: QueueEvents,
   runner: () => QueueRunner,
   changed: () => void,
@@ -155,7 +155,7 @@ export function contextOf(
         return await withDeadline(platform, settings.requestTimeoutMs * 4, broker.name, "readRecords", reply);
       }),
     openToRead: async (name) => {
-      if (!state.worker.canAfford("claim", state)) throw new OutOfBudgetError("requests");
+      if (!state.canAfford("claim")) throw new OutOfBudgetError("requests");
       const other = opened.get(name) ?? (deps.readerFor?.(queue.name) ?? broker).queue(name, toRead);
       if (!opened.has(name)) await other.open();
       opened.set(name, other);
@@ -175,14 +175,14 @@ export function contextOf(
       (async (...args) => (await outsideHandlers(platform, () => queue.publish?.(...args))) === true),
     signal: (...signal) =>
       outsideHandlers(platform, async () => {
-        if (!state.worker.canAfford("verdicts", state)) throw new OutOfBudgetError("requests");
+        if (!state.canAfford("verdicts")) throw new OutOfBudgetError("requests");
         await queue.signal?.(...signal);
         state.worker.pollAgain(state.name);
         changed();
       }),
     signalsOf: (id) =>
       outsideHandlers(platform, async () => {
-        if (!state.worker.canAfford("work", state)) throw new OutOfBudgetError("requests");
+        if (!state.canAfford("work")) throw new OutOfBudgetError("requests");
         const job = await queue.find?.(id, ["held"]);
         if (job === undefined) throw new LeaseLostError(shownId(id), "the broker no longer holds it");
         return job.signals ?? [];

@@ -18,8 +18,8 @@ import {
 import { namedError } from "../define/on_error.ts";
 import { isSchedule, type ScheduleHost, type ScheduleKeeper } from "../define/schedule.ts";
 import { TRIM_PAGE, TRIM_RECORD, trimDead } from "../job/dead_letters.ts";
-import type { HeldJob, Request } from "../loop/records.ts";
 import { NEVER } from "../loop/times.ts";
+import type { JobView, RequestView } from "../loop/views.ts";
 import { shownId } from "../names.ts";
 import { hasRate } from "../port/rules.ts";
 import { ignoreRejection, type Send } from "../util/async.ts";
@@ -47,10 +47,10 @@ export class ScheduleLink implements ScheduleHost {
   }
 
   /** Returns true if the job is a schedule of an earlier release. The keeper then gives it its verdict. */
-  adopts(job: HeldJob): boolean {
+  adopts(job: JobView): boolean {
     const { state, platform } = this.#deps;
     if (this.#keeper?.adopt === undefined || !isSchedule(job.delivery)) return false;
-    state.taken -= 1;
+    state.skip([job]);
     this.#keeper.adopt(job.delivery, (verdict) => {
       if (job.lease.isLost) state.forgetJob(job);
       else state.addVerdict(job, verdict, platform.now());
@@ -59,10 +59,10 @@ export class ScheduleLink implements ScheduleHost {
   }
 
   /** Call when the broker has answered a request of a drain. */
-  answered({ verdicts, saves }: Request): void {
+  answered({ verdicts, saves }: RequestView): void {
     for (const { verdict } of [...verdicts, ...saves.map(({ save }) => save)]) {
       if (!verdict.writes?.some(({ dueInMs }) => dueInMs !== undefined)) continue;
-      this.#deps.state.addsUpkeep = true;
+      this.#deps.state.noteUpkeep();
       this.#keeper?.resume?.();
       if (verdict.writes.some(({ name }) => name === TRIM_RECORD)) this.#died += 1;
     }

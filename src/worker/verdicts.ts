@@ -41,7 +41,7 @@ import {
   whyOnlyByParent,
   withMessages,
 } from "../job/waits/answers.ts";
-import type { QueueState } from "../loop/queue_state.ts";
+import type { QueueView } from "../loop/views.ts";
 import type { Platform } from "../platform.ts";
 import { plainError } from "../util/plain_error.ts";
 import { controlsIn } from "../workflow/journal/signals.ts";
@@ -120,7 +120,7 @@ export function withWork(
 
 interface WorkDeps {
   readonly platform: Platform;
-  readonly state: QueueState;
+  readonly state: QueueView;
   readonly context: JobContext;
 }
 

@@ -33,13 +33,12 @@ export class WorkWatch {
       if (isOver) return;
       isOver = true;
       this.#watch = undefined;
-      state.isWatched = false;
+      state.setWatched(false);
       this.#retry(error);
     };
     const onWake = () => {
       // If this is news of other work after all, the late claim finds that.
-      if (state.expectsWake) state.expectsWake = false;
-      else if (!isOver && !this.#isClosed) this.#claimSoon(true);
+      if (state.takeWake() && !isOver && !this.#isClosed) this.#claimSoon(true);
     };
     const onEnd = (error: Error) => {
       const wasOver = isOver;
@@ -60,7 +59,7 @@ export class WorkWatch {
       if (isOver || this.#isClosed) return;
       this.#watch = watch;
       this.#failures = 0;
-      state.isWatched = true;
+      state.setWatched(true);
       // Jobs may have come between the last claim and now.
       this.#claimSoon(false);
     } catch (error) {
@@ -81,11 +80,10 @@ export class WorkWatch {
   #claimSoon(isWoken: boolean): void {
     const { state, events, changed } = this.#deps;
     if (!state.takesJobs) return;
-    state.pollNow();
     if (isWoken) {
-      state.emptyPolls = 0;
+      state.wake();
       events.emit({ type: "woken", queue: state.name });
-    }
+    } else state.pollNow();
     changed();
   }
 
@@ -95,12 +93,7 @@ export class WorkWatch {
    */
   #checkCancelled(jobId: string): void {
     const { state, changed } = this.#deps;
-    const jobs = state.findUnfinished(jobId);
-    if (jobs.length === 0) return;
-    for (const job of jobs) {
-      state.renewNow(job.lease);
-      job.claimedAt = -Infinity;
-    }
+    if (!state.recheck(jobId)) return;
     for (const call of state.calls.all())
       if (call.jobs[0]?.delivery.id === jobId) call.jobs[0].engine?.notify?.();
     changed();

@@ -9,7 +9,7 @@ import type { Broker } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import { WorkerStoppedError } from "../errors.ts";
 import type { LogSink } from "../log.ts";
-import type { QueueState } from "../loop/queue_state.ts";
+import type { QueueView } from "../loop/views.ts";
 import type { Platform } from "../platform.ts";
 import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
 import type { EventListener, QueueStats } from "./events.ts";
@@ -72,6 +72,7 @@ export async function launchWorker(definition: WorkerDefinition, deps: WorkerDep
     broker,
     platform,
     events,
+    inEmptyContext,
     log,
     around: definition.around,
     schedules: definition.schedules,
@@ -85,7 +86,6 @@ export async function launchWorker(definition: WorkerDefinition, deps: WorkerDep
       platform.keepAlive(stop(`refused by the broker: ${error.message}`));
     },
   });
-  loop.state.inEmptyContext = inEmptyContext;
   const stop = (reason = "stop was called"): Promise<void> => {
     stopping ??= (async () => {
       events.emit({ type: "stopping", reason, running: loop.running, graceMs });
@@ -112,7 +112,7 @@ export async function launchWorker(definition: WorkerDefinition, deps: WorkerDep
 
 function statsOf({ state, queueEvents }: WorkerLoop): QueueStats[] {
   return queueEvents.map(({ queue, counters }, index) => {
-    const { calls, heldCount, claimSize } = state.queues[index] as QueueState;
+    const { calls, heldCount, claimSize } = state.queues[index] as QueueView;
     return {
       queue,
       ...counters,

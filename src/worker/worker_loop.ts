@@ -3,11 +3,13 @@
  *
  * @module
  */
+
 import { type BrokerQueue, supports } from "../broker.ts";
 import type { Job } from "../define/job.ts";
+import { isSchedule } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import { Loop } from "../loop/loop.ts";
-import type { QueueState } from "../loop/queue_state.ts";
+import type { QueueView } from "../loop/views.ts";
 import { addRunningJobs, type RunningJobs } from "../util/running_jobs.ts";
 import type { ActiveCall } from "./active_call.ts";
 import { QueueEvents } from "./events.ts";
@@ -30,7 +32,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
 
   constructor(deps: WorkerLoopDeps) {
     const { platform, budget, events, log } = deps;
-    super(platform, budget);
+    super(platform, budget, deps.inEmptyContext);
     this.#deps = deps;
     if (log) events.on(new FailureLog(platform, (...line) => this.state.apart(() => log(...line))).listener);
   }
@@ -87,14 +89,15 @@ export class WorkerLoop extends Loop implements RunningJobs {
       options: workerQueue.options,
       maxBytes: Math.ceil(maxHeldBytes / queues.length),
       leasePrefix,
-      emit: (event) => {
-        events.emit(event);
+      emit: (event, deliveries) => {
+        const schedules = deliveries?.filter(isSchedule).length;
+        events.emit(schedules && event.type === "claimed" ? { ...event, schedules } : event);
         if (event.type === "refused") refused?.(event.error);
       },
       createRunner: (state) => this.#newRunner(workerQueue, opened, state, events),
     });
     const runner = this.#runners.at(-1) as QueueRunner;
-    const { can } = consumer.state;
+    const { can } = runner.deps.state;
     // Claims that wait at the broker bring new jobs themselves.
     if (watch && supports(broker, "wake") && !can.waits) runner.watch = new watch(runner.deps);
     if (handOver && broker.together && can.exchanges)
@@ -104,7 +107,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
   #newRunner(
     workerQueue: WorkerQueue,
     { queue, keeper, takeSchedule }: OpenedQueue,
-    state: QueueState<ActiveCall>,
+    state: QueueView<ActiveCall>,
     events: QueueEvents,
   ): QueueRunner {
     const { platform, around, budget, onCutShort } = this.#deps;
@@ -128,7 +131,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
     return runner;
   }
 
-  #newRecorder(queue: BrokerQueue, state: QueueState, events: QueueEvents): HistoryRecorder | undefined {
+  #newRecorder(queue: BrokerQueue, state: QueueView, events: QueueEvents): HistoryRecorder | undefined {
     const { broker, platform, history, log, budget } = this.#deps;
     if (!history || !state.can.exchanges || !hasHistory(broker, queue)) return undefined;
     this.#writer ??= this.#deps.writer ?? newWriter(platform);

@@ -188,6 +188,17 @@ describe("the loop", () => {
     ]);
   });
 
+  test("shows its state to other code only through views", () => {
+    const inner = sources.filter(({ path }) => path.startsWith("src/loop/"));
+    const others = sources.filter((one) => room(one.path) !== "tests" && !inner.includes(one));
+    const lists = others.flatMap(({ text }) => text.match(/\{[^{}]*\}(?= from "[^"]*\/loop\/)/g) ?? []);
+    const used = lists.join().split(/\W+/);
+    // TypeScript lets a read-only record pass for a writable one, so the records' own types stay inside too.
+    const classes = inner.flatMap(({ text }) => text.match(/(?<=^export class )\w+/gm) ?? []);
+    const writable = [...classes, "HeldJob", "Lease", "Claim", "Request", "OutgoingVerdict"];
+    expect(writable.filter((name) => used.includes(name)).sort()).toEqual(["AutoPrefetch", "Loop"]);
+  });
+
   test("reaches no package", () => {
     const imports = sources.filter(({ path }) => reached.includes(path)).flatMap(({ imports }) => imports);
     expect(imports.filter((one) => !one.startsWith("."))).toEqual([]);

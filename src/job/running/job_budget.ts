@@ -4,8 +4,8 @@
  * @module
  */
 import { OutOfBudgetError } from "../../errors.ts";
-import type { DrainBudget } from "../../loop/budget/budget.ts";
 import type { Resource } from "../../loop/budget/planning.ts";
+import type { BudgetView } from "../../loop/views.ts";
 import type { FetchInterceptor, Platform } from "../../platform.ts";
 import { outsideHandlers } from "../../util/async.ts";
 
@@ -14,7 +14,7 @@ interface StepCost {
   readonly requests: number;
 }
 
-export type JobBudget = Pick<DrainBudget, "requests" | "waiting" | "countStep" | "refusesStep">;
+export type JobBudget = Pick<BudgetView, "requests" | "waiting" | "countStep" | "refusesStep">;
 
 interface SpendingJob {
   abort(reason: Error): void;

@@ -12,8 +12,8 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, type Delivery, supports } from "../../broker.ts";
-import type { Measured } from "../claim_size.ts";
+import { type Broker, type Delivery, supports } from "../../broker.ts";
+import type { ClaimSize } from "../claim_size.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
 import { NEVER } from "../times.ts";
@@ -41,14 +41,17 @@ const UNKNOWN_REQUESTS = 3;
 /** The processor time that is planned for one step or wait, in milliseconds. */
 const CPU_MS_PER_STEP = 3;
 
+interface MemoFacts extends Pick<QueueState, "name" | "addsUpkeep" | "upkeep"> {
+  readonly claimSize: Pick<ClaimSize, "averageMs" | "prefetch">;
+}
+
 /** The budget of one running drain. `decide` asks it before each claim, start and request. */
 export class DrainBudget implements Budget<QueueState> {
   readonly time: TimeBudget;
   readonly requests: RequestBudget;
   readonly waiting: Waiting;
   readonly whole: WholeBudget;
-  /** The memos to use if the broker keeps none, by the queue's name. */
-  readonly localMemos = new Map<string, string | undefined>();
+  readonly queues: QueueState[] = [];
   startedJobs = 0;
   endedCalls = 0;
   readonly #platform: RenewingPlatform;
@@ -56,7 +59,7 @@ export class DrainBudget implements Budget<QueueState> {
   readonly #limits: DrainLimits;
   readonly #spent: Spent;
   readonly #costs = new Map<string, JobCosts>();
-  #queues: readonly QueueState[] = [];
+  readonly #localMemos = new Map<string, string | undefined>();
   /** The number of claims that have returned. */
   #claims = 0;
   #steps = 0;
@@ -72,19 +75,30 @@ export class DrainBudget implements Budget<QueueState> {
     this.whole = new WholeBudget(this, limits);
   }
 
+  add(queue: QueueState, memo: string | undefined): void {
+    const limits = { ...this.#limits, maxRequests: this.requests.limit };
+    this.#costs.set(queue.name, new JobCosts(memo ?? this.#localMemos.get(queue.name), limits));
+    this.queues.push(queue);
+  }
+
   /**
-   * Call when the first queues are open. The list grows with later ones.
+   * Call when the first queues are open.
    *
    * @param moreRequests How many more requests opening takes in other drains. Negative after retries.
    * @throws {RangeError} if the budget has no room for a single job.
    */
-  opened(queues: readonly QueueState[], moreRequests: number): void {
-    const { requests } = this;
-    const { maxRequests, requestsPerJob = 0 } = this.#limits;
-    this.#queues = queues;
+  opened(moreRequests: number): void {
+    const { requests, queues } = this;
     requests.opened(queues);
     this.time.opened(queues, this.isRemote);
     this.waiting.opened(queues, this.isRemote);
+    this.#assertRoomForJob(moreRequests);
+    this.whole.choose(queues, () => this.#platform.random());
+  }
+
+  #assertRoomForJob(moreRequests: number): void {
+    const { requests, queues } = this;
+    const { maxRequests, requestsPerJob = 0 } = this.#limits;
     const least = requests.assumed + moreRequests + leastRequests(this.isRemote) + requestsPerJob;
     if (maxRequests >= least) return;
     const what = queues.length === 1 ? "a queue" : `${queues.length} queues`;
@@ -94,7 +108,7 @@ export class DrainBudget implements Budget<QueueState> {
     );
   }
 
-  costsOf({ name }: QueueState): JobCosts {
+  costsOf({ name }: Pick<QueueState, "name">): JobCosts {
     return this.#costs.get(name) as JobCosts;
   }
 
@@ -150,7 +164,7 @@ export class DrainBudget implements Budget<QueueState> {
     const guess = hasFetched ? UNKNOWN_REQUESTS : 0;
     const costs = this.costsOf(queue);
     let needed = costs.plannedRequests(queue, guess).first + costs.hiddenPerJob;
-    for (const other of this.#queues) needed += this.costsOf(other).outstandingRequests(other, guess);
+    for (const other of this.queues) needed += this.costsOf(other).outstandingRequests(other, guess);
     return spare >= needed;
   }
 
@@ -181,7 +195,7 @@ export class DrainBudget implements Budget<QueueState> {
   #forFirstJobs(queue: QueueState): number {
     if (this.costsOf(queue).started === 0) return 0;
     let sum = 0;
-    for (const other of this.#queues) {
+    for (const other of this.queues) {
       const costs = this.costsOf(other);
       const isComing = other.waiting.length > 0 || (other.isClaiming && !other.wasEmpty);
       if (costs.started === 0 && other.takesJobs && isComing) sum += costs.plannedRequests(other).first;
@@ -207,7 +221,7 @@ export class DrainBudget implements Budget<QueueState> {
     if (spare === NEVER || (requests === 0 && !(paysForCalls && hasFetched))) return undefined;
     // Other handlers have to reach a point where they can stop: the end of their step, or else their own.
     let needed = requests;
-    for (const queue of this.#queues)
+    for (const queue of this.queues)
       needed += this.costsOf(queue).requestsToStop(queue, paysForCalls ? 1 : 0);
     return spare < needed ? "requests" : undefined;
   }
@@ -243,7 +257,7 @@ export class DrainBudget implements Budget<QueueState> {
   #fairShare(queue: QueueState, { jobs, requests, requestsPerJob, earlier }: Spending): number {
     const isNew = (other: QueueState) =>
       other.takesJobs && other.claimSize.roundTripMs === undefined && other.unansweredClaim === undefined;
-    const sharers = this.#queues.filter((other) => other === queue || isNew(other)).length;
+    const sharers = this.queues.filter((other) => other === queue || isNew(other)).length;
     if (sharers === 1) return NEVER;
     const spare = this.requests.plannedLimit - requests - sharers * (leastRequests(this.isRemote) - 1);
     const byRequests = spare / Math.max(1, requestsPerJob ?? earlier?.requestsPerJob ?? 1);
@@ -255,7 +269,7 @@ export class DrainBudget implements Budget<QueueState> {
     let jobs = -(requests.renewed?.earlierJobs ?? 0);
     let held = 0;
     // Jobs of claims in flight count too, so that two queues do not spend the same budget.
-    for (const { taken, unfinished, unansweredClaim } of this.#queues) {
+    for (const { taken, unfinished, unansweredClaim } of this.queues) {
       jobs += taken + (unansweredClaim?.max ?? 0);
       held += unfinished + (unansweredClaim?.max ?? 0);
     }
@@ -278,7 +292,7 @@ export class DrainBudget implements Budget<QueueState> {
   /** The requests that neither the reserves need, nor the jobs in hand and those of claims in flight. */
   get unplannedRequests(): number {
     let needed = 0;
-    for (const queue of this.#queues) {
+    for (const queue of this.queues) {
       const { usualRequests, earlier } = this.costsOf(queue);
       const jobs = queue.unfinished + (queue.unansweredClaim?.max ?? 0);
       needed += jobs * (usualRequests ?? earlier?.requestsPerJob ?? UNKNOWN_REQUESTS);
@@ -291,7 +305,7 @@ export class DrainBudget implements Budget<QueueState> {
     const { isAtLimit, hasFetched } = this.requests;
     if (isAtLimit || this.whole.holder !== undefined) return false;
     let jobs = 0;
-    for (const queue of this.#queues) jobs += queue.taken + (queue.unansweredClaim?.max ?? 0);
+    for (const queue of this.queues) jobs += queue.taken + (queue.unansweredClaim?.max ?? 0);
     const needed = openRequests + leastRequests(this.isRemote) + (hasFetched ? UNKNOWN_REQUESTS : 0);
     return jobs < this.#limits.maxJobs && this.unplannedRequests >= needed;
   }
@@ -302,9 +316,7 @@ export class DrainBudget implements Budget<QueueState> {
     const at = this.waiting.awaitedAt(queue);
     if (at === undefined) return false;
     // Claims in flight take up room until their replies come.
-    return (
-      this.#queues.some(({ isClaiming }) => isClaiming) || typeof this.roomFor(queue, 1, at) === "number"
-    );
+    return this.queues.some(({ isClaiming }) => isClaiming) || typeof this.roomFor(queue, 1, at) === "number";
   }
 
   nextPollAt(queue: QueueState, emptyPolls: number, now: number): number {
@@ -354,17 +366,20 @@ export class DrainBudget implements Budget<QueueState> {
     if (queue.worker.running > 0 && wasRefused) void renewed?.ask();
     if (cutShort === undefined) return undefined;
     // Other queues use requests even if their claims have not returned yet.
-    const isOnlyClaim = this.#claims === 1 && this.#queues.length === 1;
+    const isOnlyClaim = this.#claims === 1 && this.queues.length === 1;
     const hadAll = this.#isFirstDrain && this.requests.limit === this.#limits.maxRequests;
     const wasAlone = hadAll && this.startedJobs === 1 && (wasChosen || !this.isRemote || isOnlyClaim);
     return this.whole.judge(queue, { ...cutShort, call, wasAlone });
   }
 
-  readMemo({ name, memo }: BrokerQueue): Measured | undefined {
-    const limits = { ...this.#limits, maxRequests: this.requests.limit };
-    const costs = new JobCosts(memo ?? this.localMemos.get(name), limits);
-    this.#costs.set(name, costs);
-    return memo === undefined ? undefined : costs.earlier;
+  /** Call when a request has failed. */
+  noteError(): void {
+    this.whole.hadErrors = true;
+  }
+
+  /** Sets the memo to use if the broker keeps none. Call before the queue is opened. */
+  recallMemo(queueName: string, memo: string | undefined): void {
+    this.#localMemos.set(queueName, memo);
   }
 
   memo(queue: QueueState): string | undefined {
@@ -372,7 +387,7 @@ export class DrainBudget implements Budget<QueueState> {
   }
 
   /** Returns what the next drain should know of a queue, or undefined if nothing was learned. */
-  nextMemo(queue: QueueState): string | undefined {
+  nextMemo(queue: MemoFacts): string | undefined {
     const { averageMs, prefetch } = queue.claimSize;
     const costs = this.costsOf(queue);
     // The time of a job that was cut short may be unknown. The next drain has to learn of it all the same.

@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { BrokerQueue, Delivery } from "../../broker.ts";
-import type { Measured } from "../claim_size.ts";
+import type { Delivery } from "../../broker.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
 import type { BudgetEnd, Resource } from "./planning.ts";
 
@@ -21,6 +20,8 @@ export type RequestKind = "claim" | "optional" | "work" | "renewal" | "verdicts"
 
 /** `DrainBudget` answers these for a `QueueState`. A worker has no budget. */
 export interface Budget<Queue> {
+  /** Call for each new queue, with the memo that the broker has for it. */
+  add(queue: Queue, memo: string | undefined): void;
   /** Returns how many of the `wanted` jobs a claim may ask for: 0 if it has to wait, or what is used up. */
   roomFor(queue: Queue, wanted: number, now: number): number | BudgetEnd;
   /** Returns how many of these jobs may start in one call: 0 if they have to wait, or what is used up. */
@@ -45,8 +46,6 @@ export interface Budget<Queue> {
    * @param wasRefused True if the budget refused it a request or a step.
    */
   ran(queue: Queue, call: HandlerCall, wasRefused: boolean, cutShort?: CutShort): string | undefined;
-  /** Returns what an earlier drain measured of a queue and left in its memo. */
-  readMemo(queue: BrokerQueue): Measured | undefined;
   /** Returns a text to keep with the queue for the next drain. */
   memo(queue: Queue): string | undefined;
 }

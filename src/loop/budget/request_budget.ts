@@ -263,6 +263,16 @@ export class RequestBudget {
     return Math.min(OUTAGE_MS / 2 ** Math.max(0, tries - 1), (endsAt - now) * 0.75);
   }
 
+  /** Keeps this many requests from the loop until `freeSetAside`. */
+  putAside(requests: number): void {
+    this.setAside += requests;
+  }
+
+  /** Frees all requests that were set aside. Call when the loop has stopped. */
+  freeSetAside(): void {
+    this.setAside = 0;
+  }
+
   /** Keeps this many requests from the loop until `work` has ended. */
   async withSetAside<T>(requests: number, work: () => Promise<T>): Promise<T> {
     this.setAside += requests;

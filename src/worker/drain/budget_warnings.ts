@@ -4,8 +4,8 @@
  * @module
  */
 import type { LogSink } from "../../log.ts";
-import type { DrainBudget } from "../../loop/budget/budget.ts";
 import type { DrainLimits, Resource } from "../../loop/budget/planning.ts";
+import type { BudgetView } from "../../loop/views.ts";
 import type { Platform } from "../../platform.ts";
 import { ignoreRejection } from "../../util/async.ts";
 
@@ -14,7 +14,7 @@ const SPLIT = "split the job into smaller steps of a workflow";
 
 interface WarningDeps {
   readonly platform: Platform;
-  readonly budget: DrainBudget;
+  readonly budget: BudgetView;
   readonly limits: DrainLimits;
   readonly isBackground: boolean;
 }

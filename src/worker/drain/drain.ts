@@ -6,9 +6,8 @@
 
 import type { WorkerDefinition } from "../../define/worker.ts";
 import { BrokerError, BrokerRefusedError } from "../../errors.ts";
-import { DrainBudget } from "../../loop/budget/budget.ts";
 import { NOTHING_SPENT } from "../../loop/budget/planning.ts";
-import { Drain } from "../../loop/drain.ts";
+import { type PreparedDrain, prepareDrain } from "../../loop/drain.ts";
 import { AT_ONCE } from "../../loop/times.ts";
 import type { InContext } from "../../platform.ts";
 import type { Events } from "../events.ts";
@@ -53,12 +52,18 @@ export async function hostedDrain(
   const { spent = NOTHING_SPENT, isBackground = false, requestsAfter = 0 } = host;
   const { queues, limits } = resolveDrainOptions(definition, deps, spent);
   const { broker, platform } = deps;
-  const budget = new DrainBudget(platform, broker, { ...limits, isBackground, requestsAfter }, spent);
+  const { budget, drainOf } = prepareDrain(
+    platform,
+    broker,
+    { ...limits, isBackground, requestsAfter },
+    spent,
+  );
   const inEmptyContext = platform.emptyContext && (await platform.emptyContext(host.inJobContext));
   const log = definition.log ?? deps.log ?? platform.log;
   const events = eventsOf(definition, deps.on, { platform, log, inContext: inEmptyContext, budget });
   try {
-    return await openAndDrain(definition, deps, host, { queues, limits, budget, events, inEmptyContext });
+    const parts = { queues, limits, budget, drainOf, events, inEmptyContext };
+    return await openAndDrain(definition, deps, host, parts);
   } catch (error) {
     if (error instanceof BrokerError) events.errors?.storeFailed(error, error instanceof BrokerRefusedError);
     throw error;
@@ -68,8 +73,7 @@ export async function hostedDrain(
   }
 }
 
-interface DrainParts extends ReturnType<typeof resolveDrainOptions> {
-  readonly budget: DrainBudget;
+interface DrainParts extends ReturnType<typeof resolveDrainOptions>, PreparedDrain {
   readonly events: Events;
   readonly inEmptyContext: InContext | undefined;
 }
@@ -88,7 +92,7 @@ async function openAndDrain(
     spent = NOTHING_SPENT,
     ...forLoop
   }: HostOptions,
-  { queues, limits, budget, events, inEmptyContext }: DrainParts,
+  { queues, limits, budget, drainOf, events, inEmptyContext }: DrainParts,
 ): Promise<DrainReport> {
   const { broker, platform, signal } = deps;
   const log = definition.log ?? deps.log ?? platform.log;
@@ -99,6 +103,7 @@ async function openAndDrain(
     broker,
     platform,
     events,
+    inEmptyContext,
     log,
     around: definition.around,
     schedules: definition.schedules,
@@ -110,8 +115,7 @@ async function openAndDrain(
     onCutShort: warnings.cutShort,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);
-  loop.state.inEmptyContext = inEmptyContext;
-  const drain = new Drain(loop, budget, platform);
+  const drain = drainOf(loop);
   const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
   /** The queue of the last job that has ended, until the other queues were polled after it. */
   let lastEnded: string | undefined;
@@ -129,8 +133,7 @@ async function openAndDrain(
   const isCrowdedOut = budget.requests.limit < Math.min(limits.maxRequests, REQUESTS_PER_QUEUE);
   const turns = new Turns(loopDeps, loop, isCrowdedOut ? [] : idle.wanted);
   const moreRequests = await turns.openFirst(limits.maxJobs, spent.requests);
-  budget.opened(loop.state.queues, moreRequests - opening.requests);
-  budget.whole.choose(loop.state.queues, () => platform.random());
+  budget.opened(moreRequests - opening.requests);
 
   const isOutOfTime = await drain.run({
     times: definition,

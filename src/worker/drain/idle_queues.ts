@@ -8,9 +8,9 @@
  */
 import type { QueueOutlook } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
-import type { DrainBudget } from "../../loop/budget/budget.ts";
 import { DUE_MARGIN_MS, pollGapMs } from "../../loop/polling.ts";
 import { AT_ONCE, NEVER } from "../../loop/times.ts";
+import type { BudgetView } from "../../loop/views.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
 import { survey } from "./survey.ts";
@@ -20,7 +20,7 @@ const LEAST_REQUESTS = 20;
 /** A survey during the work needs its own request, and one to open a queue. */
 const POLL_REQUESTS = 2;
 
-type IdleQueuesDeps = WorkerLoopDeps & { readonly budget: DrainBudget };
+type IdleQueuesDeps = WorkerLoopDeps & { readonly budget: BudgetView };
 
 export class IdleQueues {
   readonly #deps: IdleQueuesDeps;
@@ -39,9 +39,9 @@ export class IdleQueues {
   constructor(deps: IdleQueuesDeps, loop: WorkerLoop) {
     this.#deps = deps;
     this.#loop = loop;
-    loop.state.onUnopened = (name) => {
+    loop.state.onUnopened((name) => {
       for (const queue of this.#idle.keys()) if (queue.handler.queue.name === name) this.#want(queue);
-    };
+    });
   }
 
   /** Sorts the drain's queues into idle and wanted ones. Without a survey, all are wanted. */

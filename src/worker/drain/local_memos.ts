@@ -4,22 +4,21 @@
  * @module
  */
 import type { WorkerQueue } from "../../define/worker.ts";
-import type { DrainBudget } from "../../loop/budget/budget.ts";
-import type { QueueState } from "../../loop/queue_state.ts";
+import type { BudgetView, QueueView } from "../../loop/views.ts";
 
 const memos = new WeakMap<WorkerQueue["handler"]["callback"], string>();
 
 /** Call before a drain opens its queues. */
-export function recallMemos(queues: readonly WorkerQueue[], budget: DrainBudget): void {
+export function recallMemos(queues: readonly WorkerQueue[], budget: BudgetView): void {
   if (budget.hasMemo) return;
-  for (const { handler } of queues) budget.localMemos.set(handler.queue.name, memos.get(handler.callback));
+  for (const { handler } of queues) budget.recallMemo(handler.queue.name, memos.get(handler.callback));
 }
 
 /** Call when its loop has stopped. */
 export function keepMemos(
   queues: readonly WorkerQueue[],
-  budget: DrainBudget,
-  opened: readonly QueueState[],
+  budget: BudgetView,
+  opened: readonly QueueView[],
 ): void {
   if (budget.hasMemo) return;
   for (const { handler } of queues) {

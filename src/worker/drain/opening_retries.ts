@@ -6,9 +6,9 @@
  */
 import type { Broker } from "../../broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../errors.ts";
-import type { DrainBudget } from "../../loop/budget/budget.ts";
 import { leastRequests } from "../../loop/budget/planning.ts";
 import { OUTAGE_MS } from "../../loop/outage.ts";
+import type { BudgetView } from "../../loop/views.ts";
 import type { Platform } from "../../platform.ts";
 import { sleep } from "../../util/async.ts";
 import { Semaphore } from "../../util/semaphore.ts";
@@ -19,7 +19,7 @@ const FIRST_PAUSE_MS = 200;
 interface OpeningDeps {
   readonly broker: Broker;
   readonly platform: Platform;
-  readonly budget: DrainBudget;
+  readonly budget: BudgetView;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -56,7 +56,7 @@ export class OpeningRetries {
   async #repeat<T>(open: () => Promise<T>, firstError: unknown): Promise<T> {
     const { broker, platform, budget, signal } = this.#deps;
     const { time, requests } = budget;
-    budget.whole.hadErrors = true;
+    budget.noteError();
     const since = platform.now();
     let error = firstError;
     for (let lastedMs = 0; lastedMs < OUTAGE_MS && this.#mayPass(error); lastedMs = platform.now() - since) {

@@ -7,9 +7,8 @@
 import { type Broker, offers, type QueueSizes, supports } from "../../broker.ts";
 import { ENDLESS } from "../../job/paused_keys/store.ts";
 import type { DrainEnd } from "../../job/running/job_budget.ts";
-import type { DrainBudget } from "../../loop/budget/budget.ts";
 import { isRateLimited, mayHaveKeyRate } from "../../loop/polling.ts";
-import type { QueueState } from "../../loop/queue_state.ts";
+import type { BudgetView, QueueView } from "../../loop/views.ts";
 import type { Platform } from "../../platform.ts";
 import { settledWithin, withDeadline } from "../../util/async.ts";
 import type { QueueEvents } from "../events.ts";
@@ -81,7 +80,7 @@ export interface DrainReport {
 }
 
 interface ReportDeps extends WorkerLoopDeps {
-  readonly budget: DrainBudget;
+  readonly budget: BudgetView;
   readonly countsLeft: boolean;
   readonly idle: IdleQueues;
 }
@@ -100,7 +99,7 @@ export async function buildReport(
   const leftMs = budget.time.workEndsAt - platform.now();
   const jobMs = opened.find((queue) => queue.stoppedTaking === "time")?.claimSize.ownAverageMs ?? 0;
   const couldNotWait = opened.some(
-    (queue) => isRateLimited(queue) && budget.roomFor(queue, 1, queue.dueAt) === "requests",
+    (queue) => isRateLimited(queue) && queue.roomAt(queue.dueAt) === "requests",
   );
   // If no job came, only the sizes can tell why.
   const needsSizes = countsLeft || loop.queueEvents.every(({ counters }) => counters.received === 0);
@@ -133,7 +132,7 @@ async function sizesOf(
   { brokerQueues, state: { queues } }: WorkerLoop,
   broker: Broker,
   platform: Platform,
-  budget: DrainBudget,
+  budget: BudgetView,
 ): Promise<QueueSizes[] | undefined> {
   // Each queue may need two requests, because the broker may have forgotten its script.
   if (!supports(broker, "sizes") || !budget.requests.has(budget.isRemote ? 2 * queues.length : 0))
@@ -174,7 +173,7 @@ function leftIn(
 
 /** Returns why the last claims brought no job. */
 function whyNothingCame(
-  queues: readonly QueueState[],
+  queues: readonly QueueView[],
   sizes: readonly QueueSizes[] | undefined,
   now: number,
 ): DrainEnd {
@@ -183,7 +182,7 @@ function whyNothingCame(
   if (sizes === undefined) return isLocked || queues.some(isRateLimited) ? "limits" : "empty";
   const ready = sizes.filter((queue) => queue.ready > 0);
   if (ready.length > 0 && ready.every(({ paused }) => paused)) return "paused";
-  const isLimited = (queue: QueueState, index: number): boolean => {
+  const isLimited = (queue: QueueView, index: number): boolean => {
     const { ready, paused, rules, waiting } = sizes[index] as QueueSizes;
     // A key that is paused until a resume is never due.
     const waitsForKey = waiting !== undefined && mayHaveKeyRate(queue) && now + queue.dueInMs < NEVER_DUE_AT;
@@ -193,7 +192,7 @@ function whyNothingCame(
 }
 
 /** Where verdicts travel beside the claims, the last claim may not have known of a retry. */
-function dueAtOf({ can, dueAt, retryAt }: QueueState): number {
+function dueAtOf({ can, dueAt, retryAt }: QueueView): number {
   return can.waits ? Math.min(dueAt, retryAt) : dueAt;
 }
 
@@ -207,7 +206,7 @@ const FLUSH_WAIT_MS = 2_000;
 export async function recordEnd(
   recorders: readonly HistoryRecorder[],
   report: DrainReport,
-  budget: DrainBudget,
+  budget: BudgetView,
   platform: Platform,
 ): Promise<DrainReport> {
   const { stopped } = report;

@@ -9,10 +9,9 @@
  */
 import type { BrokerQueue } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
-import type { DrainBudget } from "../../loop/budget/budget.ts";
 import { turnIn, withTurn } from "../../loop/budget/memo.ts";
-import type { QueueState } from "../../loop/queue_state.ts";
 import { NEVER } from "../../loop/times.ts";
+import type { BudgetView, QueueView } from "../../loop/views.ts";
 import { withDeadline } from "../../util/async.ts";
 import { openQueue, type WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
@@ -25,7 +24,7 @@ const SCHEDULE_REQUESTS = 4;
 const MAX_NOTED = 10;
 
 type TurnsDeps = WorkerLoopDeps &
-  Required<Pick<WorkerLoopDeps, "retryOpening">> & { readonly budget: DrainBudget };
+  Required<Pick<WorkerLoopDeps, "retryOpening">> & { readonly budget: BudgetView };
 
 export class Turns {
   readonly #deps: TurnsDeps;
@@ -66,7 +65,7 @@ export class Turns {
     if (budget.hasMemo) {
       this.#keeper = await this.#deps.retryOpening(() => openQueue(this.#deps, queues[0] as WorkerQueue));
       turn = turnIn(this.#keeper.memo) ?? [0];
-      budget.requests.setAside = broker.requests > 0 ? 1 : 0;
+      budget.requests.putAside(broker.requests > 0 ? 1 : 0);
     } else turn = [Math.floor(platform.random() * queues.length)];
     const noted = turn.map((index) => queues[index % queues.length]);
     const order = [...noted, ...queues.slice(queues.indexOf(noted.at(-1) as WorkerQueue)), ...queues];
@@ -111,11 +110,11 @@ export class Turns {
     const { queues, broker, platform, budget } = this.#deps;
     const keeper = this.#keeper;
     const opened = this.#loop.state.queues;
-    budget.requests.setAside = 0;
+    budget.requests.freeSetAside();
     const isAllEmpty = this.#unopened.length === 0 && opened.every((one) => one.stoppedTaking === "empty");
     if (keeper?.exchange === undefined || isAllEmpty || !budget.requests.has(budget.isRemote ? 1 : 0)) return;
     const state = opened.find(({ name }) => name === keeper.name);
-    const memo = (state && budget.memo(state)) ?? keeper.memo ?? "";
+    const memo = (state && budget.nextMemo(state)) ?? keeper.memo ?? "";
     const remember = withTurn(memo, this.#nextTurn());
     const { requestTimeoutMs } = (queues[0] as WorkerQueue).options.settings;
     const withinMs = Math.min(requestTimeoutMs, budget.time.leftMs);
@@ -139,14 +138,14 @@ export class Turns {
    */
   #nextTurn(): number[] {
     const names = this.#deps.queues.map(({ handler }) => handler.queue.name);
-    const [first, ...others] = this.#loop.state.queues as [QueueState, ...QueueState[]];
+    const [first, ...others] = this.#loop.state.queues as readonly [QueueView, ...QueueView[]];
     const missed = others.filter((queue) => !this.#wasServed(queue));
     const line = [...missed, ...this.#unopened.map(({ handler }) => handler.queue)];
     if (line.length === 0) return [(names.indexOf(first.name) + 1) % names.length];
     return line.slice(0, MAX_NOTED).map(({ name }) => names.indexOf(name));
   }
 
-  #wasServed(queue: QueueState): boolean {
+  #wasServed(queue: QueueView): boolean {
     if (queue.upkeep?.isCutShort) return false;
     const { started, needsWholeBudget } = this.#deps.budget.costsOf(queue);
     return started === 0 ? queue.wasEmpty : !needsWholeBudget;

@@ -5,7 +5,7 @@
  * @module
  */
 import { offers, type Verdict } from "../../broker.ts";
-import type { HeldJob } from "../../loop/records.ts";
+import type { JobView } from "../../loop/views.ts";
 import { type ErrandDeps, type Errands, isSameJob } from "./errands.ts";
 
 /** A retry that is due within this time is not worth two requests, in milliseconds. */
@@ -25,19 +25,19 @@ export class EarlyRetries {
   readonly #deps: ErrandDeps;
   readonly #errands: Errands;
   /** The retries that the broker has not confirmed yet. */
-  readonly #unsettled = new Map<HeldJob, PutOffRetry>();
+  readonly #unsettled = new Map<JobView, PutOffRetry>();
 
   constructor(deps: ErrandDeps, errands: Errands) {
     this.#deps = deps;
     this.#errands = errands;
   }
 
-  add(job: HeldJob, retry: PutOffRetry): void {
+  add(job: JobView, retry: PutOffRetry): void {
     this.#unsettled.set(job, retry);
   }
 
   /** See `Runner.left`. */
-  left(job: HeldJob, verdict: Verdict | undefined): void {
+  left(job: JobView, verdict: Verdict | undefined): void {
     const retry = this.#unsettled.size > 0 ? this.#unsettled.get(job) : undefined;
     if (retry === undefined) return;
     this.#unsettled.delete(job);
@@ -47,7 +47,7 @@ export class EarlyRetries {
     );
   }
 
-  async #makeReady({ delivery }: HeldJob, { dueAt }: PutOffRetry): Promise<void> {
+  async #makeReady({ delivery }: JobView, { dueAt }: PutOffRetry): Promise<void> {
     const { platform, queue, state } = this.#deps;
     const isWorthwhile = (): boolean => dueAt - platform.now() > LEAST_GAIN_MS;
     if (!isWorthwhile() || !offers(queue, "find") || !offers(queue, "runNow")) return;

@@ -9,8 +9,7 @@ import { toBytes } from "../../define/body.ts";
 import { UNIQUE_HEADER } from "../../define/checked.ts";
 import { OutOfBudgetError } from "../../errors.ts";
 import type { JobContext } from "../../job/running/job_context.ts";
-import type { DrainBudget } from "../../loop/budget/budget.ts";
-import type { QueueState } from "../../loop/queue_state.ts";
+import type { BudgetView, QueueView } from "../../loop/views.ts";
 import type { CancelTimer, Platform } from "../../platform.ts";
 import { outsideHandlers, withDeadline } from "../../util/async.ts";
 
@@ -20,9 +19,9 @@ const REQUESTS_PER_CALL = 2;
 export interface ErrandDeps {
   readonly platform: Platform;
   readonly queue: BrokerQueue;
-  readonly state: QueueState;
+  readonly state: QueueView;
   readonly context: JobContext;
-  readonly budget: DrainBudget | undefined;
+  readonly budget: BudgetView | undefined;
   readonly changed: () => void;
 }
 
@@ -48,10 +47,10 @@ export class Errands {
       return void this.#timers.add(cancel);
     }
     const ended = (): void => {
-      state.errands -= 1;
+      state.endErrand();
       changed();
     };
-    state.errands += 1;
+    state.beginErrand();
     this.#last = Promise.resolve(this.#last).then(errand).then(ended, ended);
   }
 

@@ -13,7 +13,7 @@ import { type Delivery, type JobState, offers, PARENT_HEADER, type Verdict } fro
 import { namedError } from "../../define/on_error.ts";
 import { attemptOf, hasWaited } from "../../job/saved.ts";
 import { FIRST_RENEWAL_SHARE } from "../../loop/lease_times.ts";
-import type { HeldJob } from "../../loop/records.ts";
+import type { JobView } from "../../loop/views.ts";
 import { shownId } from "../../names.ts";
 import { onTime } from "../verdicts.ts";
 import { type ErrandDeps, type Errands, isSameJob } from "./errands.ts";
@@ -24,7 +24,7 @@ const GAPS_IN_LEASES = [1, 1, 2, 4, 8];
 const NOT_DONE: readonly JobState[] = ["ready", "delayed", "held", "dead"];
 
 interface LateSuccess {
-  readonly job: HeldJob;
+  readonly job: JobView;
   readonly ack: Verdict;
   /** True if the job may use up its attempts without failing. Other jobs just run again. */
   readonly isAtRisk: boolean;
@@ -42,11 +42,11 @@ export class LateSuccesses {
   }
 
   /** Call when a job is lost, and again if its handler succeeds after that. */
-  lost(job: HeldJob): void {
+  lost(job: JobView): void {
     const { context } = this.#deps;
     const { ack, delivery } = job;
     if (job.isCancelled) return;
-    job.ack = undefined;
+    this.#deps.state.setAck(job, undefined);
     if (context.isWorkflow) {
       // Another worker may have added to the run's journal, so nothing of this delivery can be stored.
       if (job.isStarted && !job.isOver)
@@ -66,7 +66,7 @@ export class LateSuccesses {
   }
 
   /** Call if a lost job's handler has returned, but could see the abort. It may have skipped work. */
-  unsure(job: HeldJob): void {
+  unsure(job: JobView): void {
     if (job.isCancelled || this.#deps.context.isWorkflow || !this.#isAtRisk(job)) return;
     this.#report(
       job,
@@ -88,13 +88,13 @@ export class LateSuccesses {
     if (delivery.attempt <= job.delivery.attempt || hasWaited(delivery)) return undefined;
     if (!isSameJob(job.delivery, delivery)) return undefined;
     const ack = success?.ack ?? job.ack;
-    job.ack = undefined;
+    this.#deps.state.setAck(job, undefined);
     this.#byId.delete(delivery.id);
     return ack;
   }
 
   /** Finds a success whose ack is on its way. A claim that was in flight during a block can overtake that. */
-  #unconfirmed(id: string): HeldJob | undefined {
+  #unconfirmed(id: string): JobView | undefined {
     const { state, context } = this.#deps;
     const outgoing = [...state.verdicts, ...state.requests.flatMap(({ verdicts }) => verdicts)];
     return context.isWorkflow
@@ -157,15 +157,15 @@ export class LateSuccesses {
     this.#report(success.job, `${succeeded(success.job)}. The job may run again, or become a dead letter`);
   }
 
-  #isAtRisk(job: HeldJob): boolean {
+  #isAtRisk(job: JobView): boolean {
     return this.#wasBlocked(job) || attemptOf(job.delivery) >= this.#deps.context.options.maxAttempts;
   }
 
-  #wasBlocked({ lease }: HeldJob): boolean {
+  #wasBlocked({ lease }: JobView): boolean {
     return lease.blockedMs >= this.#deps.state.limits.leaseMs * FIRST_RENEWAL_SHARE;
   }
 
-  #report(job: HeldJob, what: string, isFinal = false): void {
+  #report(job: JobView, what: string, isFinal = false): void {
     const { delivery, lease } = job;
     // A block may begin just before a renewal, and its first second may go unnoticed.
     const leaseSeconds = 2 * (Math.ceil(lease.blockedMs / 1_000) + 1);
@@ -176,6 +176,6 @@ export class LateSuccesses {
   }
 }
 
-function succeeded({ delivery }: HeldJob): string {
+function succeeded({ delivery }: JobView): string {
   return `The handler of job ${shownId(delivery.id)} succeeded, but its lease was lost before the broker confirmed that`;
 }

@@ -3,10 +3,9 @@ import { expect, test } from "bun:test";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { WorkerStoppedError } from "../../../src/errors.ts";
-import { DrainBudget } from "../../../src/loop/budget/budget.ts";
-import { Drain } from "../../../src/loop/drain.ts";
+import { prepareDrain } from "../../../src/loop/drain.ts";
 import { Loop } from "../../../src/loop/loop.ts";
-import { HandlerCall } from "../../../src/loop/records.ts";
+import { CallView } from "../../../src/loop/views.ts";
 
 const SETTINGS = { leaseMs: 3_000, requestTimeoutMs: 500, dedupeWindowMs: 0 };
 const OPTIONS = {
@@ -38,7 +37,7 @@ async function loopWith(count, jobMs, limits?) {
     Array.from({ length: count }, (_, index) => ({ ...job, id: `${index}` })),
   );
 
-  const budget = limits && new DrainBudget(platform, broker, limits);
+  const { budget, drainOf } = limits ? prepareDrain(platform, broker, limits) : {};
   const loop = new Loop(platform, budget);
   const events = [];
   const createRunner = (state) => {
@@ -51,7 +50,7 @@ async function loopWith(count, jobMs, limits?) {
     };
     return {
       start(jobs, now) {
-        const call = new HandlerCall(jobs, now);
+        const call = new CallView(jobs, now);
         state.addCall(call);
         state.markStarted(jobs[0]);
         platform.setTimer(jobMs, () => end(call, { kind: "ack" }));
@@ -62,17 +61,17 @@ async function loopWith(count, jobMs, limits?) {
     };
   };
   loop.add({ broker, queue, options: OPTIONS, maxBytes: 1e6, emit: (one) => events.push(one), createRunner });
-  budget?.opened(loop.state.queues, 0);
+  budget?.opened(0);
   const eventsOf = (type) => events.filter((event) => event.type === type);
-  return { platform, queue, loop, budget, eventsOf };
+  return { platform, queue, loop, budget, drainOf, eventsOf };
 }
 
 /** Drains the jobs. Returns whether the time ran out, when the drain ended, and the jobs that are left. */
 async function drain(count, jobMs, limits) {
   const open = { maxMs: Infinity, maxRequests: Infinity, maxJobs: Infinity, maxCpuMs: Infinity };
   const all = { ...open, maxWaitMs: 0, waitsForDelayed: false, cpuMsPerJob: 0, ...limits };
-  const { platform, queue, loop, budget } = await loopWith(count, jobMs, all);
-  const ending = new Drain(loop, budget, platform).run({ times: TIMES });
+  const { platform, queue, loop, budget, drainOf } = await loopWith(count, jobMs, all);
+  const ending = drainOf(loop).run({ times: TIMES });
   const ended = ending.then(async (isOutOfTime) => {
     const { ready, held } = await queue.sizes();
     return { isOutOfTime, ms: budget.time.elapsedMs, ready, held };

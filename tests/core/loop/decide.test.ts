@@ -139,7 +139,7 @@ function budget(of: Partial<Budget<QueueState>> = {}): Budget<QueueState> {
     claimed: () => {},
     started: () => {},
     ran: () => undefined,
-    readMemo: () => undefined,
+    add: () => {},
     memo: () => undefined,
     ...of,
   };
@@ -297,7 +297,7 @@ describe("a blocked event loop", () => {
     queue.worker.blocks.acts(0);
     queue.worker.noticeBlock(40_000);
     queue.worker.blocks.hadTurn();
-    expect(queue.worker.blockedMs).toBe(39_980);
+    expect(queue.worker.takeBlockedMs(40_000)).toBe(39_980);
     expect(decide(queue, 40_000).kind).toBe("renew");
     const renew = takeRenewals(queue, 40_000, false);
     const request = send(queue, { renew }, 40_000);

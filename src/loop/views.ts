@@ -1,0 +1,101 @@
+/**
+ * The loop's state and budget as other code sees them. It may read them, and call the verbs that are named
+ * here. A view is the same object under a narrower type, so it costs nothing.
+ *
+ * @module
+ */
+import type { Chain, Chained } from "../util/linked_list.ts";
+import type { DrainBudget } from "./budget/budget.ts";
+import type { JobCosts } from "./budget/job_costs.ts";
+import type { Budget } from "./budget/questions.ts";
+import type { RequestBudget } from "./budget/request_budget.ts";
+import type { TimeBudget } from "./budget/time_budget.ts";
+import type { Waiting } from "./budget/waiting.ts";
+import type { ClaimSize } from "./claim_size.ts";
+import type { QueueState } from "./queue_state.ts";
+import {
+  type Claim,
+  HandlerCall,
+  type HeldJob,
+  type Lease,
+  type OutgoingVerdict,
+  type Request,
+} from "./records.ts";
+import type { WorkerState } from "./worker_state.ts";
+
+type Scalar = number | string | boolean | undefined;
+
+/** The scalars of `T` and the named members, read-only. Its other methods and objects are hidden. */
+type View<T, Named extends keyof T = never> = {
+  readonly [Name in keyof T as T[Name] extends Scalar ? Name : Extract<Name, Named>]: T[Name];
+};
+
+// --- records ---
+
+export interface JobView extends Readonly<HeldJob> {
+  readonly lease: Readonly<Lease>;
+}
+
+interface VerdictView extends OutgoingVerdict {
+  readonly job: JobView;
+}
+
+export interface RequestView extends Readonly<Request> {
+  readonly verdicts: readonly VerdictView[];
+  readonly renew: readonly Readonly<Lease>[];
+  readonly claim: Readonly<Claim> | undefined;
+}
+
+interface LinkView extends Readonly<Chained> {
+  readonly before: LinkView | undefined;
+  readonly after: LinkView | undefined;
+}
+
+export interface CallView extends Readonly<Omit<HandlerCall, keyof Chained>>, LinkView {
+  readonly held: readonly JobView[];
+}
+
+/** The base class of a runner's calls. */
+export const CallView: new (held: readonly JobView[], startedAt: number) => CallView = HandlerCall;
+
+// --- state ---
+
+type QueueFact = "options" | "limits" | "can" | "upkeep" | "canAfford" | "roomAt";
+type UnstartedVerb = "lineUp" | "skip" | "release" | "stopTaking";
+type CallVerb = "addCall" | "markStarted" | "saveBy" | "dropSave" | "removeCall" | "chargeCall";
+type EndVerb = "addVerdict" | "setAck" | "setPendingEnd" | "markNeedsPerson" | "forgetJob";
+type WatchVerb = "setWatched" | "takeWake" | "pollNow" | "wake" | "recheck";
+type UpkeepVerb = "noteUpkeep" | "beginErrand" | "endErrand";
+
+export interface QueueView<Call extends CallView = CallView>
+  extends View<QueueState<Call>, QueueFact | UnstartedVerb | CallVerb | EndVerb | WatchVerb | UpkeepVerb> {
+  readonly worker: WorkerView;
+  readonly claimSize: View<ClaimSize, "ran">;
+  readonly leases: readonly Readonly<Lease>[];
+  readonly waiting: readonly JobView[];
+  readonly lastChances: readonly JobView[];
+  readonly calls: View<Chain<Call>, "all">;
+  readonly verdicts: readonly VerdictView[];
+  readonly requests: readonly RequestView[];
+}
+
+type WorkerVerb = "pollAgain" | "onUnopened" | "handlerReturnedAfter" | "takeBlockedMs";
+
+export interface WorkerView extends View<WorkerState<QueueState>, "inEmptyContext" | "apart" | WorkerVerb> {
+  readonly queues: readonly QueueView[];
+}
+
+// --- a drain's budget ---
+
+type BudgetFact = "refusesStep" | "hasRoomForQueue" | "nextMemo";
+type BudgetVerb = "recallMemo" | "opened" | "noteError" | "countStep";
+type ReserveVerb = "putAside" | "freeSetAside" | "withSetAside" | "reserveForUpkeep" | "upkeepTurns";
+type FetchVerb = "connections" | "untilFetchFits" | "takeFetch" | "countRedirect" | "hitLimit" | "close";
+
+/** The methods of `Budget` take a `QueueState`, so only the loop can call them. */
+export interface BudgetView extends View<DrainBudget, BudgetFact | BudgetVerb | keyof Budget<QueueState>> {
+  readonly time: View<TimeBudget, "beginOpening">;
+  readonly requests: View<RequestBudget, "has" | "keptForLeases" | ReserveVerb | FetchVerb>;
+  readonly waiting: View<Waiting, "waitsForDelay" | "countPoll">;
+  readonly costsOf: (queue: QueueView) => View<JobCosts>;
+}
