@@ -270,6 +270,13 @@ describe("the walls", () => {
     expect(loaded.filter((path) => /^src\/(producer|worker|workflow|compat)\//.test(path))).toEqual([]);
   });
 
+  test("keep brokers, apps and commands out of the shim", () => {
+    const shim = sources.filter(({ path }) => path.startsWith("runtimes/platform/"));
+    expect(links(shim, (_, to) => /^(adapters|runtimes)\/(?!platform\/)/.test(to))).toEqual([
+      "runtimes/platform/workers.ts imports runtimes/workers/types.ts",
+    ]);
+  });
+
   test("keep the worker out of a command that only reads", () => {
     const loaded = reachedFrom(["runtimes/cli/commands/stats.ts"], "loads");
     expect(loaded).toContain("src/producer/problems.ts");
