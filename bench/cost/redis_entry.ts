@@ -28,6 +28,11 @@ export const Metered = metered(
   }),
 );
 
+async function poke(consumer: ConsumerObjectStub): Promise<void> {
+  await consumer.poke();
+  while ((await consumer.status()).draining) await new Promise((resolve) => setTimeout(resolve, 5));
+}
+
 export default {
   async fetch(request: Request, env: Env, ctx: InvocationContext): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
@@ -36,7 +41,7 @@ export default {
     const before = progress.ran;
     if (pathname === "/cron")
       await template.scheduled({ cron: "* * * * *", scheduledTime: Date.now() }, env, ctx);
-    else if (pathname === "/poke") await objects.get(objects.idFromName("consumer")).poke();
+    else if (pathname === "/poke") await poke(objects.get(objects.idFromName("consumer")));
     else if (pathname === "/pass") await pass(objects, "consumer", searchParams);
     else return await template.fetch(request, env, ctx);
     return Response.json(progress.ran - before);

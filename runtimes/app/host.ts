@@ -77,4 +77,6 @@ export interface Host extends WorkMethods {
   waitUntil(work: Promise<unknown>): boolean;
   /** False if the jobs run without drains, or must not run in this deployment. */
   needsWake(): boolean;
+  /** Tells the object that runs the drains, if there is one, of a change. Does not wait, and never throws. */
+  poke?(isInTransaction?: boolean): void;
 }

@@ -33,6 +33,7 @@ import { type DefinitionSource, definitionOf } from "../workers/definition.ts";
 import { withApp, withOptions } from "./app_definition.ts";
 import { AppHeaders, type HeadersOption } from "./app_headers.ts";
 import { type Partitions, partitionsOf, type Variables } from "./partition_options.ts";
+import { type ReportWakeFailure, wakeFailures } from "./wake_failures.ts";
 import { type WakeOption, Waker } from "./waker.ts";
 
 export type { Variables };
@@ -123,6 +124,8 @@ export interface Settings
   readonly headers: AppHeaders | undefined;
   readonly schedules: JobsOptions["schedules"];
   readonly waker: Waker | undefined;
+  readonly wakeFailed: ReportWakeFailure;
+  readonly onError: OnError | undefined;
   readonly partitions: Partitions | undefined;
   /** Set if `broker` is that of one partition. */
   readonly partition?: string;
@@ -200,11 +203,14 @@ export function resolveSettings(
   if (unhandled)
     throw new InvalidOptionError(`Queue ${unhandled} has a schedule, but no handler here. Add it to queues`);
   const headers = headersOption && new AppHeaders(headersOption, newContext());
+  const wakeFailed = wakeFailures(harmless(given.log ?? consoleLog), onError);
   return {
     headers,
     log: given.log,
     schedules: given.schedules,
-    waker: wake && new Waker(wake, harmless(given.log ?? consoleLog), onError),
+    waker: wake && new Waker(wake, wakeFailed),
+    wakeFailed,
+    onError,
     broker: broker || undefined,
     streamSecret,
     plan,

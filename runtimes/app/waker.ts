@@ -8,15 +8,13 @@
  * @module
  */
 import { supports } from "../../src/broker.ts";
-import { namedError, type OnError } from "../../src/define/on_error.ts";
-import { describeThrown } from "../../src/errors.ts";
-import type { LogSink } from "../../src/log.ts";
+import { namedError } from "../../src/define/on_error.ts";
 import type { DrainFunction } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
 import { settledWithin, sleep } from "../../src/util/async.ts";
 import type { DrainReport } from "../../src/worker/drain/drain.ts";
-import { ErrorReports } from "../../src/worker/error_reports.ts";
 import { withListener } from "../../src/worker/listeners.ts";
+import type { ReportWakeFailure } from "./wake_failures.ts";
 
 export type WakeOption = (at: Date) => unknown;
 
@@ -30,7 +28,7 @@ const EARLY_MS = 4_000;
 /** The same during a backlog, where each drain would lose the difference. */
 const BACKLOG_EARLY_MS = 1_500;
 /** The time that a transaction gets to commit after its enqueue, in milliseconds. */
-const COMMIT_MS = 3_000;
+export const COMMIT_MS = 3_000;
 /** The longest wait for `wake`, in milliseconds. Hosts leave at least this much after a drain. */
 const WAIT_MS = 4_000;
 /** The requests that a drain leaves for `wake`, if the platform limits them. */
@@ -54,19 +52,16 @@ interface RunningDrain {
 
 export class Waker {
   readonly #wake: WakeOption;
-  readonly #log: LogSink;
-  readonly #onError: OnError | undefined;
-  #reportedAt = -Infinity;
+  readonly #failed: ReportWakeFailure;
   /** The times that the host was asked for. All times here are Unix milliseconds. */
   readonly #asked = new Set<number>();
   /** The earliest work in each broker that no drain has seen, and that the host was not asked for. */
   readonly #notes = new Map<Store, Note>();
   readonly #drains = new Set<RunningDrain>();
 
-  constructor(wake: WakeOption, log: LogSink, onError: OnError | undefined) {
+  constructor(wake: WakeOption, failed: ReportWakeFailure) {
     this.#wake = wake;
-    this.#log = log;
-    this.#onError = onError;
+    this.#failed = failed;
   }
 
   /**
@@ -240,20 +235,11 @@ export class Waker {
     await settledWithin(platform, WAIT_MS, calling);
     if (failure === undefined) return;
     this.#asked.delete(at);
-    await this.#report(platform, failure.error);
-  }
-
-  async #report(platform: Platform, error: unknown): Promise<void> {
-    const [log, onError, now] = [this.#log, this.#onError, platform.wallNow()];
-    log("error", "The option wake has failed. The jobs wait for the next drain", {
-      error: describeThrown(error),
-    });
-    // An `onError` that enqueues makes `wake` fail again.
-    if (onError === undefined || now < this.#reportedAt + MINUTE_MS) return;
-    this.#reportedAt = now;
-    const errors = new ErrorReports({ onError, platform, log, inContext: await platform.emptyContext?.() });
-    errors.report(error, { kind: "wake", isFinal: true });
-    await errors.flush();
+    await this.#failed(
+      platform,
+      "The option wake has failed. The jobs wait for the next drain",
+      failure.error,
+    );
   }
 }
 

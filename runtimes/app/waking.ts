@@ -1,5 +1,5 @@
 /**
- * Connects an app's calls and routes with the option `wake`.
+ * Connects an app's calls and routes with whatever starts its drains: the option `wake`, or a host's pokes.
  *
  * @module
  */
@@ -24,7 +24,7 @@ export function watchedHost<Own extends Host>(host: Own, { waker, partition }: S
   return Object.assign(host, watched);
 }
 
-/** Each method does nothing more than its work, unless the app has `wake` and the host needs it. */
+/** Each method does nothing more than its work, unless the host pokes, or needs the app's `wake`. */
 export interface Waking {
   /** Waits for a drain, and then asks for the next one. */
   after<T>(draining: Promise<T>): Promise<T>;
@@ -43,6 +43,7 @@ export function waking({ waker }: Settings, host: () => Host, partition?: string
   const platform = (): Platform => (known ??= host().platform());
   const needed = (): Waker | undefined => (waker && host().needsWake() ? waker : undefined);
   const changed: Waking["changed"] = async (jobs = [], isInTransaction = false) => {
+    host().poke?.(isInTransaction);
     const own = needed();
     if (own === undefined) return;
     const now = platform().wallNow();

@@ -6,6 +6,7 @@
 
 import { getPath } from "hono/utils/url";
 import type { Broker } from "../../src/broker.ts";
+import type { Finding } from "../../src/diagnostics.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import { type AppOptions, createInvocationApp } from "../../src/http/app.ts";
 import { isToken } from "../../src/http/auth.ts";
@@ -33,9 +34,17 @@ export interface HttpApiOptions<Env> extends InvocationOptions<Env> {
   readonly http?: Pick<AppOptions, "maxBodyBytes" | "maxRequestBytes" | "maxLines">;
 }
 
+interface AppHooks {
+  /** Called after a request that may have changed something. */
+  changed?(): void;
+  /** Adds the app's checks to the doctor's. */
+  inspect?(request: Request, broker: Broker, platform: Platform): Promise<readonly Finding[]>;
+}
+
 /** Returns a Worker's `fetch` that serves the HTTP app. Does no I/O. */
 export function httpApi<Env>(
   options: HttpApiOptions<Env>,
+  { changed, inspect }: AppHooks = {},
 ): (request: Request, env: Env, ctx: InvocationContext) => Promise<Response> {
   const invocations = new Invocations(options);
   const { log } = invocations;
@@ -55,7 +64,7 @@ export function httpApi<Env>(
         ...options.http,
         definition: definitionOf(options.definition, env),
         broker,
-        platform,
+        platform: inspect ? { ...platform, inspect: () => inspect(request, broker, platform) } : platform,
         // `/health` needs no token. A random one keeps everything else closed.
         token: usable ? token : platform.randomId(),
         ...(readToken ? { readToken } : {}),
@@ -64,6 +73,7 @@ export function httpApi<Env>(
         ...(options.dashboard === undefined ? {} : { dashboard: options.dashboard }),
       });
       const response = await fetch(request);
+      if (mayHaveChanged(request, response)) changed?.();
       if (mayHaveBroughtWork(request, response)) platform.keepAlive(invocations.pokeConsumer(env));
       return response;
     };
@@ -92,19 +102,15 @@ function isHealthCheck(request: Request): boolean {
   return ["GET", "HEAD"].includes(request.method) && getPath(request) === "/health";
 }
 
-/**
- * True if the request may have added or released jobs. One that failed half-way may have enqueued its first
- * lines. Cancelling or clearing may complete a group.
- */
-function mayHaveBroughtWork({ method, url }: Request, { ok, status }: Response): boolean {
-  if (
-    method !== "POST" ||
-    !/\/(?:jobs|batch|run-now|redrive|resume|cancel|clear|limits|trigger|signals\/[^/]+)$/.test(
-      new URL(url).pathname,
-    )
-  )
-    return false;
-  return ok || status === 413 || status >= 500;
+/** A request that failed half-way may have enqueued its first lines. */
+function mayHaveChanged({ method }: Request, { ok, status }: Response): boolean {
+  return method === "POST" && (ok || status === 413 || status >= 500);
+}
+
+/** True if the request may have added or released jobs. Cancelling or clearing may complete a group. */
+function mayHaveBroughtWork(request: Request, response: Response): boolean {
+  const paths = /\/(?:jobs|batch|run-now|redrive|resume|cancel|clear|limits|trigger|signals\/[^/]+)$/;
+  return mayHaveChanged(request, response) && paths.test(new URL(request.url).pathname);
 }
 
 /**

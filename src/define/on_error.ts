@@ -15,7 +15,7 @@ export type ErrorSite = {
    * - `dropped`: `keepDead` has deleted a job that other work depended on, or kept messages have expired.
    * - `schedule`: the schedule `id` cannot be carried out.
    * - `store`: a request of a worker or a drain has failed.
-   * - `wake`: the option `wake` has thrown, or taken too long.
+   * - `wake`: the option `wake` has thrown, or taken too long. Or a poke of `EDDY_DRAINS` has failed.
    */
   readonly kind: "job" | RunErrorKind | "unread" | "dropped" | "schedule" | "store" | "wake";
   /** Unset if the broker has failed for all queues. */

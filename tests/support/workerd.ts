@@ -162,7 +162,7 @@ export class Workerd {
   }
 
   /** Changes the limits and clears the records. `null` means no limit. */
-  async setRules(limits: Pick<Rules, "requests" | "connections" | "wallMs" | "steadyClock">) {
+  async setRules(limits: Pick<Rules, "requests" | "connections" | "wallMs" | "renews" | "steadyClock">) {
     await this.json("/__rules", { method: "POST", body: JSON.stringify(limits) });
   }
 
@@ -203,7 +203,7 @@ const NODE_MODULES: BunPlugin = {
 
 async function bundleOf(options: WorkerdOptions, folder: string): Promise<string> {
   const entry = resolve(options.entry);
-  const classes = Object.values(options.objects ?? {});
+  const classes = [...new Set(Object.values(options.objects ?? {}))];
   const install = join(folder, "install.ts");
   const main = join(folder, "main.ts");
   writeFileSync(

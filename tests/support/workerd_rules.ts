@@ -21,6 +21,8 @@ export interface Rules {
   readonly wallMs?: number | null;
   /** The most nested invocations. Cloudflare allows 16. */
   readonly depth?: number;
+  /** False for an object whose first event pays for all later ones. */
+  readonly renews?: boolean;
   readonly frozenClock?: boolean;
   /**
    * True to hide the machine's load from the frozen clock. Each I/O then takes a millisecond, and timers and
@@ -282,7 +284,7 @@ export async function invocation<T>(
     waiting: [],
     cut: false,
   };
-  if (object) newestEvents.set(object, one);
+  if (object && (rules.renews !== false || !newestEvents.has(object))) newestEvents.set(object, one);
   tick();
   const waitedFor: Promise<unknown>[] = [];
   const done = current.run(one, async () => {

@@ -12,6 +12,7 @@ import { type DashboardOptions, dashboardRoute } from "../dashboard_route.ts";
 import type { RouteHandler, Tokens } from "../host.ts";
 import type { BaseJobs } from "../jobs.ts";
 import { refusal } from "../routes.ts";
+import { checkDrains } from "./drains/doctor.ts";
 import { ctx, type WorkersHost } from "./host.ts";
 import { partsOf } from "./jobs.ts";
 
@@ -38,12 +39,15 @@ export function createDashboard(jobs: BaseJobs, options: WorkersDashboardOptions
 
 export function routeWithFiles(jobs: BaseJobs, files: Hono, options: DashboardOptions): RouteHandler {
   const apiOf = (host: WorkersHost, { token, readToken }: Tokens): RouteHandler => {
-    const api = httpApi({
-      ...host.options,
-      dashboard: files,
-      token: () => token,
-      readToken: () => readToken,
-    });
+    const api = httpApi(
+      {
+        ...host.options,
+        dashboard: files,
+        token: () => token,
+        readToken: () => readToken,
+      },
+      { changed: () => host.poke?.(), inspect: (...args) => checkDrains(host.settings, ...args) },
+    );
     return (request) => api(request, host.env, ctx);
   };
   return dashboardRoute(partsOf(jobs).host, apiOf, options);

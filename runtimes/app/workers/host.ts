@@ -35,6 +35,7 @@ interface SharedCalls {
 export type ConnectUrl = (url: string | undefined, env: Variables, platform: Platform) => Promise<Broker>;
 
 export interface WorkersHost extends Host {
+  readonly settings: Settings;
   readonly options: InvocationOptions<Variables>;
 }
 
@@ -82,7 +83,8 @@ export function workersHost(
     withPorts(async (ports) => {
       resolve(new Producer({ ...ports, log: settings.log }));
       await Promise.allSettled(calls);
-      if (hasWorker) ports.platform.keepAlive(invocations.addSchedules(env, ports.platform));
+      if (hasWorker && drainsOf(settings) === undefined)
+        ports.platform.keepAlive(invocations.addSchedules(env, ports.platform));
     }).catch(reject);
     // A later call may belong to another invocation. This comes last: loading a Node module runs microtasks.
     queueMicrotask(() => (shared = undefined));
@@ -90,6 +92,7 @@ export function workersHost(
   };
 
   return {
+    settings,
     options,
     env,
     platform: () => invocations.platform(ctx, "request"),
@@ -136,6 +139,12 @@ export function workersHost(
 export function namespaceOf({ broker, partition }: Settings): ObjectNamespace | undefined {
   const isOther = partition === undefined ? broker || env.EDDY_BROKER : objectPrefix(broker) === undefined;
   return isOther ? undefined : (bindings as { EDDY_QUEUE?: ObjectNamespace }).EDDY_QUEUE;
+}
+
+/** Returns the binding of the objects that drain another broker. Queues in objects need none. */
+export function drainsOf(settings: Settings): ObjectNamespace | undefined {
+  const { EDDY_DRAINS } = bindings as { EDDY_DRAINS?: ObjectNamespace };
+  return EDDY_DRAINS && namespaceOf(settings) === undefined ? EDDY_DRAINS : undefined;
 }
 
 async function connect(settings: Settings, platform: Platform, connectUrl: ConnectUrl): Promise<Broker> {

@@ -22,13 +22,18 @@ import type { BaseJobs } from "../jobs.ts";
 import type { Settings } from "../options.ts";
 import { objectPrefix, type Variables } from "../partition_options.ts";
 import { unservedQueueCheck } from "../unlisted_handlers.ts";
+import { drainingObject } from "./drains/object.ts";
 import { partsOf } from "./jobs.ts";
 
 /**
  * Returns the class of the Durable Object that keeps and runs a queue's jobs. Bind a subclass as
- * `EDDY_QUEUE`.
+ * `EDDY_QUEUE`. Bound as `EDDY_DRAINS`, it runs the jobs of another broker.
  */
 export function createQueueObject(jobs: BaseJobs): ObjectClass {
+  return drainingObject(keepingObject(jobs), partsOf(jobs));
+}
+
+function keepingObject(jobs: BaseJobs): ObjectClass {
   const { settings } = partsOf(jobs);
   const options = { ...objectOptions(settings), plan: settings.plan, budget: settings.budget };
   if (!settings.hasWorker) return queueObject(options);

@@ -57,9 +57,9 @@ export class ObjectAlarm {
     this.#storage.setAlarm(at).catch(this.#failed);
   }
 
-  /** Sets the alarm to `at` unless it is already set to an earlier time. */
-  setBy(at: number): void {
-    if (typeof this.#at !== "number" || at < this.#at) this.set(at);
+  /** Sets the alarm to `at` unless it is already set to an earlier time, or at most `slackMs` later. */
+  setBy(at: number, slackMs = 0): void {
+    if (typeof this.#at !== "number" || at + slackMs < this.#at) this.set(at);
   }
 
   /** Like `setBy`, but also keeps an alarm that was set by `enqueueSync`, or before a restart. */

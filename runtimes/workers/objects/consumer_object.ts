@@ -1,13 +1,5 @@
 /**
- * A consumer in a Durable Object, for queues on a server (Redis, Postgres, NATS). It works almost
- * continuously, while a cron runs once a minute at best.
- *
- * The object's alarm starts a drain, and the drain sets the next alarm. While there is work, the next drain
- * follows at once, with the budget of a new event. An idle queue is polled at growing intervals, and the
- * object sleeps in between, which costs nothing.
- *
- * The first enqueue by the Worker, or its first cron, starts the consumer. It then continues until `stop`,
- * even if the broker fails or the object is restarted, because the next alarm is set before a drain begins.
+ * `consumerObject`: the drains of `EDDY_DRAINS` in a class of their own, which also polls, and can be stopped.
  *
  * @module
  */
@@ -17,18 +9,13 @@ import type { Broker } from "../../../src/broker.ts";
 import { noError } from "../../../src/errors.ts";
 import type { LogSink } from "../../../src/log.ts";
 import type { Platform, PlatformLimits } from "../../../src/platform.ts";
-import { type BudgetOptions, type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
-import { LONGEST_LINGER_MS } from "../../../src/worker/drain/lingering.ts";
-import { checkedBudget } from "../../../src/worker/drain/options.ts";
+import type { BudgetOptions, DrainReport } from "../../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../../src/worker/events.ts";
-import { consoleLog } from "../../platform/workers/console_log.ts";
 import type { WorkersPlan } from "../../platform/workers/limits.ts";
-import { workersPlatform } from "../../platform/workers.ts";
 import { type DefinitionSource, definitionOf } from "../definition.ts";
 import type { ObjectContext, ObjectInstance } from "../types.ts";
-import { BACKSTOP_MS, ObjectAlarm } from "./alarm.ts";
-import { type GapOptions, type Gaps, gapAfter, goesOn, growingGaps } from "./gaps.ts";
-import { SchedulesOnce } from "./schedules_once.ts";
+import { BrokerDrains } from "./broker_drains.ts";
+import { type GapOptions, type Gaps, growingGaps } from "./gaps.ts";
 
 export interface ConsumerObjectOptions<Env> {
   readonly definition: DefinitionSource<Env>;
@@ -40,7 +27,7 @@ export interface ConsumerObjectOptions<Env> {
   readonly plan?: WorkersPlan;
   /** Replaces some limits of an event. */
   readonly limits?: Partial<PlatformLimits>;
-  /** The budget of one drain. Default: what the plan allows. */
+  /** The budget of one drain. Each event renews its requests and jobs. Default: what the plan allows. */
   readonly budget?: BudgetOptions;
   /**
    * The pauses between two polls of an idle queue, in milliseconds. Default: from 250 to 5,000, and to 30,000
@@ -89,130 +76,88 @@ export type ConsumerObjectClass<Env> = new (
  * The storage key of the consumer's state: `true`, `false` after a `stop`, and absent before the first start.
  */
 const ON = "eddy:on";
-const FAILURE_GAPS: GapOptions = { min: 1_000, max: 60_000 };
 /** The longest pause on a broker with `survey`. It keeps an idle consumer below ten commands a minute. */
 const BILLED_GAP_MS = 30_000;
 
 /**
  * Returns the class of a consumer object. Export it from the Worker and name it in `new_sqlite_classes`.
  *
- * @example
- * ```ts
- * export class EddyConsumer extends consumerObject<Env>({
- *   definition: worker,
- *   broker: (env) => new RedisBroker({ url: env.REDIS_URL, token: env.REDIS_TOKEN }),
- * }) {}
- * ```
+ * @deprecated Bind `jobs.QueueObject` as `EDDY_DRAINS`.
  */
 export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): ConsumerObjectClass<Env> {
   return class extends DurableObject<Env> {
     readonly #storage: ObjectContext["storage"];
-    readonly #platform: Platform;
-    readonly #alarm: ObjectAlarm;
-    #idle: Gaps;
+    readonly #drains: BrokerDrains;
+    #idle: Gaps = growingGaps(options.idleMs ?? {});
     #hasConnected = false;
-    readonly #failing: Gaps;
-    readonly #log: LogSink;
-    readonly #once = new SchedulesOnce();
-    #stopping = new AbortController();
-    #draining: Promise<number> | undefined;
-    #poked = false;
-    /** Makes the running drain poll its queues. */
-    #wake: (() => void) | undefined;
-    #lastReport: DrainReport | null = null;
-    #lastError: string | null = null;
+    #stopping: Promise<void> | undefined;
+    #status: Omit<ConsumerStatus, "on"> = { draining: false, lastReport: null, lastError: null };
 
     constructor(ctx: ObjectContext, env: Env) {
       super(ctx, env);
-      const { plan, limits } = options;
       this.#storage = ctx.storage;
-      this.#log = options.log ?? consoleLog;
-      this.#platform = workersPlatform({ ctx, plan, trigger: "alarm", limits });
-      this.#idle = growingGaps(options.idleMs ?? {});
-      this.#failing = growingGaps(FAILURE_GAPS);
-      this.#alarm = new ObjectAlarm(ctx.storage, (error) =>
-        this.#log("error", "Could not set the alarm", { error: textOf(error) }),
-      );
+      this.#drains = new BrokerDrains(ctx, {
+        ...options,
+        countsLeft: true,
+        definition: () => definitionOf(options.definition, env),
+        withBroker: (platform, drain) => this.#withBroker(platform, drain),
+        idleMs: ({ jobs }) => {
+          if (jobs > 0) this.#idle.begin();
+          return this.#idle.next(0);
+        },
+      });
     }
 
     async start(): Promise<void> {
-      if (this.#stopping.signal.aborted) this.#stopping = new AbortController();
+      await this.#stopping;
       if ((await this.#storage.get(ON)) !== true) await this.#storage.put(ON, true);
       // An alarm that is set stays: an idle queue may be in a long pause. This call is for one that got lost.
-      if (this.#draining === undefined && (await this.#storage.getAlarm()) === null) {
-        this.#alarm.set(Date.now());
-      }
+      if ((await this.#storage.getAlarm()) === null) this.#drains.alarm.set(Date.now());
     }
 
     async stop(): Promise<void> {
       await this.#storage.put(ON, false);
-      this.#stopping.abort();
-      await this.#draining?.catch(() => {});
-      await this.#storage.deleteAlarm();
-      this.#alarm.fired();
+      this.#stopping = this.#drains.stop();
+      await this.#stopping;
     }
 
     async poke(): Promise<void> {
+      this.#drains.events.began();
       const on = await this.#storage.get(ON);
       if (on === false) return;
       if (on !== true) await this.#storage.put(ON, true);
-      this.#poked = true;
-      this.#wake?.();
-      if (this.#draining === undefined) this.#alarm.setBy(Date.now());
+      this.#drains.poke();
     }
 
     async status(): Promise<ConsumerStatus> {
-      return {
-        on: (await this.#storage.get(ON)) === true,
-        draining: this.#draining !== undefined,
-        lastReport: this.#lastReport,
-        lastError: this.#lastError,
-      };
+      return { on: (await this.#storage.get(ON)) === true, ...this.#status };
     }
 
     async alarm(): Promise<void> {
-      this.#alarm.fired();
-      if ((await this.#storage.get(ON)) !== true || this.#draining !== undefined) return;
-      this.#alarm.set(Date.now() + BACKSTOP_MS);
-      this.#draining = this.#drain();
-      const nextInMs = await this.#draining;
-      this.#draining = undefined;
-      if (this.#stopping.signal.aborted) return;
-      this.#alarm.set(Date.now() + nextInMs);
+      await this.#drains.alarmed((await this.#storage.get(ON)) === true);
     }
 
-    /** Drains once. Returns the pause before the next drain, in milliseconds. Never rejects. */
-    async #drain(): Promise<number> {
-      const { queues, on } = options;
-      this.#poked = false;
+    async #withBroker(
+      platform: Platform,
+      drain: (broker: Broker) => Promise<DrainReport>,
+    ): Promise<DrainReport> {
+      this.#status = { ...this.#status, draining: true };
       try {
-        // The alarm waits for later jobs, and the object sleeps meanwhile.
-        const budget = { maxWaitMs: 0, ...checkedBudget(options.budget) };
-        const definition = definitionOf(options.definition, this.env);
-        const broker = await options.broker(this.env, this.#platform);
+        const broker = await options.broker(this.env, platform);
         if (!this.#hasConnected) this.#adaptTo(broker);
-        try {
-          const deps = { broker, platform: this.#platform, queues, budget, log: this.#log, on };
-          const { signal } = this.#stopping;
-          const onStart = (wake: () => void): void => {
-            this.#wake = wake;
-          };
-          this.#lastReport = await hostedDrain(
-            this.#once.of(definition),
-            { ...deps, signal },
-            { onStart, lingerMs: LONGEST_LINGER_MS },
-          );
-        } finally {
-          await broker.close();
-        }
-        this.#lastError = null;
-        this.#failing.begin();
-        return this.#gapAfter(this.#lastReport);
+        // The polls go on after a crash, and beside a long job.
+        this.#drains.alarm.setBy(Date.now() + this.#idle.longest);
+        const polls = setInterval(() => this.#drains.poke(), this.#idle.longest);
+        const lastReport = await drain(broker).finally(() => {
+          clearInterval(polls);
+          return broker.close();
+        });
+        this.#status = { draining: false, lastReport, lastError: null };
+        return lastReport;
       } catch (error) {
-        this.#lastError = textOf(error);
-        const gapMs = this.#failing.next(this.#platform.random());
-        this.#log("error", "Could not drain the queues", { error: this.#lastError, retryInMs: gapMs });
-        return gapMs;
+        const lastError = error instanceof Error ? error.message : noError(error);
+        this.#status = { ...this.#status, draining: false, lastError };
+        throw error;
       }
     }
 
@@ -223,16 +168,5 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
       // The runtime evicts an object during a long pause. That is no reason for short ones.
       this.#idle.end();
     }
-
-    #gapAfter(report: DrainReport): number {
-      if (report.jobs > 0) this.#idle.begin();
-      // Many empty queues use up a budget too.
-      if (goesOn(report) && report.jobs + report.acked + report.dead + report.released > 0) return 0;
-      return this.#poked ? 0 : gapAfter(report, this.#idle.next(this.#platform.random()));
-    }
   };
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : noError(error);
 }

@@ -17,6 +17,7 @@ export interface GapOptions {
 
 /** Pauses that grow. */
 export interface Gaps {
+  readonly longest: number;
   /** Starts again with the shortest pause. */
   begin(): void;
   /**
@@ -44,6 +45,7 @@ export function growingGaps(options: GapOptions, defaultMaxMs = 5_000): Gaps {
     throw new InvalidOptionError(`Cannot set gaps: max is ${max}; raise it to min (${min}) or more`);
   let gap = min;
   return {
+    longest: max,
     begin() {
       gap = min;
     },

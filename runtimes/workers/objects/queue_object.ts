@@ -23,7 +23,6 @@ import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { isScratchName } from "../../../src/diagnostics.ts";
 import { describeThrown } from "../../../src/errors.ts";
 import type { LogSink } from "../../../src/log.ts";
-import type { RenewingPlatform } from "../../../src/loop/budget/renewed_limits.ts";
 import type { PlatformLimits } from "../../../src/platform.ts";
 import { asError } from "../../../src/util/async.ts";
 import { type BudgetOptions, hostedDrain } from "../../../src/worker/drain/drain.ts";
@@ -33,7 +32,6 @@ import type { EventListener } from "../../../src/worker/events.ts";
 import type { WithListeners } from "../../../src/worker/listeners.ts";
 import { WorkWatch } from "../../../src/worker/work_watch.ts";
 import { consoleLog, harmless } from "../../platform/workers/console_log.ts";
-import { onlyBindings } from "../../platform/workers/env_context.ts";
 import type { WorkersPlan } from "../../platform/workers/limits.ts";
 import { workersPlatform } from "../../platform/workers.ts";
 import { type DefinitionSource, definitionOf } from "../definition.ts";
@@ -43,9 +41,10 @@ import { DurableObjectBroker } from "./broker.ts";
 import { DrainingBroker, turn } from "./draining_broker.ts";
 import { ObjectDrains } from "./drains.ts";
 import { DueRecords } from "./due_records.ts";
-import { ObjectEvents, objectContext } from "./events.ts";
+import { ObjectEvents } from "./events.ts";
 import { findObject } from "./other_objects.ts";
 import { OutboxRelay, SEND_TIMEOUT_MS } from "./outbox_relay.ts";
+import { objectPlatform } from "./platform.ts";
 import {
   type CallDepth,
   type FollowUpReceiver,
@@ -210,14 +209,7 @@ function makeDrains<Env>(
 ): ObjectDrains {
   const { plan, limits, budget, on } = options;
   const log = options.log ?? consoleLog;
-  const platform: RenewingPlatform = {
-    ...workersPlatform({ ctx, plan, trigger: "alarm", limits }),
-    renewal: events,
-    async emptyContext() {
-      const enter = await onlyBindings();
-      return (run) => enter(() => (objectContext ? objectContext.run(events, run) : run()));
-    },
-  };
+  const platform = objectPlatform(events, { ctx, plan, limits });
   const broker = new DrainingBroker(
     queues.broker,
     async () => {

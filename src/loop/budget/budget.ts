@@ -99,7 +99,8 @@ export class DrainBudget implements Budget<QueueState> {
   #assertRoomForJob(moreRequests: number): void {
     const { requests, queues } = this;
     const { maxRequests, requestsPerJob = 0 } = this.#limits;
-    const least = requests.assumed + moreRequests + leastRequests(this.isRemote) + requestsPerJob;
+    const forBroker = requests.renewed ? 0 : requests.assumed + moreRequests + leastRequests(this.isRemote);
+    const least = forBroker + requestsPerJob;
     if (maxRequests >= least) return;
     const what = queues.length === 1 ? "a queue" : `${queues.length} queues`;
     const cure = requestsPerJob > 0 ? `. Or lower requestsPerJob, which is ${requestsPerJob}` : "";
@@ -140,8 +141,8 @@ export class DrainBudget implements Budget<QueueState> {
     const putOff = this.whole.putsOff(queue, jobs[0] as HeldJob, now);
     if (putOff !== undefined) return putOff;
     const costs = this.costsOf(queue);
-    const lacksHidden = renewed?.lacks(costs.hiddenPerJob * jobs.length);
-    if (lacksHidden && (renewed?.ask() !== undefined || queue.worker.running > 0)) return 0;
+    const hidden = costs.hiddenPerJob * jobs.length;
+    if (renewed?.lacks(hidden) && (renewed.ask(hidden) !== undefined || queue.worker.running > 0)) return 0;
 
     const byTime = this.#coveredByTime(queue, now);
     const room = Math.min(this.whole.holder ? 1 : jobs.length, byTime, this.#coveredByRequests(queue, 0));
@@ -304,7 +305,7 @@ export class DrainBudget implements Budget<QueueState> {
   hasRoomForQueue(openRequests: number): boolean {
     const { isAtLimit, hasFetched } = this.requests;
     if (isAtLimit || this.whole.holder !== undefined) return false;
-    let jobs = 0;
+    let jobs = -(this.requests.renewed?.earlierJobs ?? 0);
     for (const queue of this.queues) jobs += queue.taken + (queue.unansweredClaim?.max ?? 0);
     const needed = openRequests + leastRequests(this.isRemote) + (hasFetched ? UNKNOWN_REQUESTS : 0);
     return jobs < this.#limits.maxJobs && this.unplannedRequests >= needed;

@@ -10,14 +10,21 @@ import type { Platform } from "../../platform.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { JobCosts } from "./job_costs.ts";
 
+/** A host's count of the requests since its last renewal, with those of the broker and of earlier drains. */
+export interface SharedRequests {
+  readonly used: number;
+  spend(requests: number): void;
+}
+
 export interface LimitRenewal {
+  /** Set if the broker takes requests. The host then makes the broker's calls wait for a renewal. */
+  readonly shared?: SharedRequests;
   /** Asks for new limits of requests and processor time. Resolves when they apply. */
   renew(): Promise<void>;
   /** The host calls this at each renewal, also if nobody asked for it. */
   onRenewed: (() => void) | undefined;
 }
 
-/** A platform whose broker takes no requests may have a renewal. */
 export interface RenewingPlatform extends Platform {
   readonly renewal?: LimitRenewal;
 }
@@ -49,13 +56,14 @@ export class RenewedLimits {
 
   /** Call with a handler's request, and with 0 when a job has ended. */
   spend(requests: number): void {
-    this.#used += requests;
+    this.reserve(requests);
     this.#hasSpent = true;
   }
 
   /** Call with the hidden requests of jobs that start. A renewal frees them only after those have ended. */
   reserve(requests: number): void {
     this.#used += requests;
+    this.#host.shared?.spend(requests);
   }
 
   /** Call when the platform has refused a request. */
@@ -66,12 +74,16 @@ export class RenewedLimits {
   }
 
   lacks(requests: number): boolean {
-    return this.#isRefused || (requests > 0 && this.#used + requests > this.#maxRequests);
+    return this.#isRefused || this.#exceeds(this.#host.shared?.used ?? this.#used, requests);
   }
 
-  /** Asks for a renewal. Returns undefined if that would not help. */
-  ask(): Promise<void> | undefined {
-    return this.#hasSpent ? this.#host.renew() : undefined;
+  /** Asks for a renewal. Returns undefined if that would make no room, not even for these requests. */
+  ask(requests: number = Number.POSITIVE_INFINITY): Promise<void> | undefined {
+    return this.#hasSpent || !this.#exceeds(this.#used, requests) ? this.#host.renew() : undefined;
+  }
+
+  #exceeds(used: number, requests: number): boolean {
+    return requests > 0 && used + requests > this.#maxRequests;
   }
 
   renewed(queues: readonly QueueState[], costsOf: (queue: QueueState) => JobCosts): void {
@@ -82,7 +94,7 @@ export class RenewedLimits {
     for (const queue of queues) {
       const costs = costsOf(queue);
       this.earlierJobs += queue.taken;
-      for (const { held } of queue.calls.all()) this.#used += costs.hiddenPerJob * held.length;
+      for (const { held } of queue.calls.all()) this.reserve(costs.hiddenPerJob * held.length);
       if (queue.stoppedTaking === "requests") costs.needsWholeBudget = false;
       if (queue.stoppedTaking === "requests" || queue.stoppedTaking === "jobs")
         queue.stoppedTaking = undefined;

@@ -291,7 +291,7 @@ export class RequestBudget {
    */
   reserveForUpkeep(requests: number, canWait: boolean): (() => void) | undefined {
     if (!this.isRemote) return () => {};
-    if (canWait && this.#upkeep >= this.limit * UPKEEP_SHARE) return undefined;
+    if (canWait && this.#upkeep >= this.plannedLimit * UPKEEP_SHARE) return undefined;
     if (this.isAtLimit || !this.has(requests + this.#keptFrom("optional"))) return undefined;
     const before = this.#broker.requests;
     this.setAside += requests;
@@ -314,7 +314,7 @@ export class RequestBudget {
   untilFetchFits(): Promise<void> | undefined {
     // Each request in flight may still be redirected.
     const margin = this.#wasRedirected ? this.#platform.limits.connections - 1 : 0;
-    return this.renewed?.lacks(1 + margin) ? this.renewed.ask() : undefined;
+    return this.renewed?.lacks(1 + margin) ? this.renewed.ask(1 + margin) : undefined;
   }
 
   /** Counts a request of a handler, unless the broker does. Returns false if there is none left for it. */

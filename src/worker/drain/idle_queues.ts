@@ -32,7 +32,7 @@ export class IdleQueues {
   readonly wanted: WorkerQueue[] = [];
   #surveys = 0;
   #pollAt = NEVER;
-  /** The number of jobs that had ended when the last survey was sent. */
+  /** The number of jobs that had ended when the last survey was sent. -1 if jobs may have come since. */
   #endedBefore = 0;
   #isSurveying = false;
 
@@ -88,6 +88,7 @@ export class IdleQueues {
 
   /** Call when a queue may have new jobs. */
   pollSoon(): void {
+    this.#endedBefore = -1;
     this.#pollAt = AT_ONCE;
   }
 

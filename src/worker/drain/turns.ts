@@ -53,10 +53,10 @@ export class Turns {
     const { queues, broker, platform, budget } = this.#deps;
     const count = Math.max(
       1,
-      Math.min(maxJobs, Math.floor((budget.requests.limit - spent) / REQUESTS_PER_QUEUE)),
+      Math.min(maxJobs, Math.floor((budget.requests.plannedLimit - spent) / REQUESTS_PER_QUEUE)),
     );
     // Without a memo, only chance can put the queue first whose job needs all requests.
-    const isInOrder = budget.hasMemo || budget.requests.limit === NEVER;
+    const isInOrder = budget.hasMemo || budget.requests.plannedLimit === NEVER;
     if (count >= this.#unopened.length && isInOrder) {
       await this.#loop.open(this.#unopened.splice(0));
       return 0;

@@ -16,7 +16,7 @@ import type { InvocationContext } from "../../../workers/types.ts";
 import { jobsOn } from "../../jobs.ts";
 import type { Settings, Variables } from "../../options.ts";
 import { variablesIn } from "../../partition_options.ts";
-import { env, namespaceOf, workersHost } from "../host.ts";
+import { drainsOf, env, namespaceOf, workersHost } from "../host.ts";
 import { importedAdapters } from "./imported_adapters.ts";
 import { type OpenRehearsed, Stage } from "./stage.ts";
 
@@ -28,16 +28,18 @@ const rehearsed = new Map<OpenRehearsed, boolean>();
 
 /** Starts the rehearsals for the broker of these settings. Never throws: a failure only costs time later. */
 export function rehearse(settings: Settings, choose?: ChooseRehearsed): void {
-  const { broker, partition, hasWorker } = settings;
+  const { broker, partition } = settings;
   try {
     if (!isStartingUp() || namespaceOf(settings) !== undefined) return;
+    // An object has the time to compile its drain.
+    const hasCron = settings.hasWorker && drainsOf(settings) === undefined;
     // The user's function may not be called, but it can only create a broker that it has imported.
     const brokers =
       typeof broker === "function" ? importedAdapters : [choose?.(broker, variablesIn(partition, env))];
     for (const open of brokers) {
-      if (open === undefined || rehearsed.get(open) === true || rehearsed.get(open) === hasWorker) continue;
-      rehearsed.set(open, hasWorker);
-      perform(open, hasWorker).catch(() => {});
+      if (open === undefined || rehearsed.get(open) === true || rehearsed.get(open) === hasCron) continue;
+      rehearsed.set(open, hasCron);
+      perform(open, hasCron).catch(() => {});
     }
   } catch {
     // The first invocation reports what is wrong with the variables.

@@ -1,0 +1,107 @@
+/**
+ * The doctor's checks of `EDDY_DRAINS`. They use an object and a queue of their own, so that no job notices.
+ *
+ * @module
+ */
+import type { Broker } from "../../../../src/broker.ts";
+import { queue } from "../../../../src/define/queue.ts";
+import { resolveWorker } from "../../../../src/define/worker.ts";
+import {
+  type Finding,
+  failed,
+  ok,
+  type ScratchName,
+  scratchName,
+  skipped,
+} from "../../../../src/diagnostics.ts";
+import type { Platform } from "../../../../src/platform.ts";
+import { failedFinding } from "../../../../src/producer/doctor/failure.ts";
+import { cleanUp } from "../../../../src/producer/doctor/run_check.ts";
+import { SCRATCH_SETTINGS } from "../../../../src/producer/doctor/scratch.ts";
+import { Producer } from "../../../../src/producer/producer.ts";
+import { workersLimits } from "../../../platform/workers/limits.ts";
+import { requestMeter } from "../../../platform/workers/request_meter.ts";
+import { BrokerDrains, type BrokerDrainsOptions } from "../../../workers/objects/broker_drains.ts";
+import type { ObjectContext } from "../../../workers/types.ts";
+import type { Settings } from "../../options.ts";
+import { drainsOf } from "../host.ts";
+import { BINDING_FIX, objectName, stubOf } from "./binding.ts";
+
+/** Cloudflare itself answers this path on every host, so the requests do not reach the app. */
+const PROBE_PATH = "/cdn-cgi/trace";
+/** The longest wait for the job's start, in milliseconds. */
+const START_MS = 30_000;
+
+/** Runs in the Worker. Returns nothing if it lacks the binding. */
+export async function checkDrains(
+  settings: Settings,
+  { url }: Request,
+  broker: Broker,
+  platform: Platform,
+): Promise<Finding[]> {
+  const objects = drainsOf(settings);
+  if (objects === undefined) return [];
+  const diagnostics = broker.diagnostics?.(SCRATCH_SETTINGS.requestTimeoutMs);
+  if (diagnostics === undefined)
+    return [skipped("start", `The ${broker.name} broker cannot delete a scratch queue`)];
+  const name = scratchName(platform.wallNow(), platform.random());
+  const findings: Finding[] = [];
+  let isEnqueued = false;
+  try {
+    const enqueuedAt = platform.now();
+    await new Producer({ broker, platform }).enqueue(queue(name), null);
+    isEnqueued = true;
+    const object = stubOf(objects, objectName(name));
+    await object.eddyStartScratch(name, settings.partition);
+    const ms = Math.round(platform.now() - enqueuedAt);
+    findings.push(ok("start", `A job started ${ms} ms after its enqueue, in a new queue and a new object`));
+    findings.push(await object.eddyCheckRenewal(new URL(PROBE_PATH, url).href));
+  } catch (error) {
+    const check = findings.length === 0 ? "start" : "renewal";
+    const fix = `${BINDING_FIX}. If that is so, look for the cause in the Worker's log`;
+    findings.push(
+      isEnqueued ? failed(check, "The object of EDDY_DRAINS has failed", fix) : failedFinding(check, error),
+    );
+  }
+  return [...findings, await cleanUp(diagnostics, name)];
+}
+
+/** Runs in the object. Drains the scratch queue as the app's queues are drained. */
+export function scratchDrain(
+  ctx: ObjectContext,
+  options: BrokerDrainsOptions,
+  name: ScratchName,
+): { readonly drains: BrokerDrains; readonly started: Promise<void> } {
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const definition = resolveWorker({ queues: [queue(name).handle(() => resolve())], history: false });
+  const drains = new BrokerDrains(ctx, { ...options, onError: undefined, definition: () => definition });
+  const timer = setTimeout(
+    () => void drains.stop().then(() => reject(new Error("No job has started"))),
+    START_MS,
+  );
+  drains.poke();
+  return { drains, started: promise.finally(() => clearTimeout(timer)) };
+}
+
+/** Runs in the object. Uses up an event's requests, waits for an alarm, and tries once more. */
+export async function checkRenewal(drains: BrokerDrains, url: string): Promise<Finding> {
+  const { requests } = workersLimits("free", "alarm");
+  const isRefused = (): Promise<boolean> =>
+    fetch(url, { method: "HEAD", redirect: "manual" }).then(() => false, requestMeter.isLimitError);
+  await drains.stop();
+  drains.events.began();
+  for (let sent = 0; !(await isRefused()); sent++) {
+    if (sent === requests)
+      return skipped(
+        "renewal",
+        `An event may make over ${requests} requests here, as on the paid plan or on your machine`,
+      );
+  }
+  await drains.events.renew();
+  if (!(await isRefused())) return ok("renewal", "Each event renews the object's requests");
+  return failed(
+    "renewal",
+    "An event does not renew the object's requests, so jobs are cut short and repeat",
+    "Remove the binding EDDY_DRAINS, so that the cron drains, and report this as a bug in Eddy",
+  );
+}

@@ -1,0 +1,188 @@
+/**
+ * Runs the drains of Redis, NATS or Postgres in a Durable Object.
+ *
+ * A poke or the alarm starts a round, which drains until no work is near. A poke during a drain makes it claim
+ * again, and is also answered by one more drain, so it cannot miss the end. The round then sets the alarm for the
+ * next due job. Nothing else is stored: after a crash, the next poke finds everything in the broker.
+ *
+ * @module
+ */
+import type { Broker } from "../../../src/broker.ts";
+import type { OnError } from "../../../src/define/on_error.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { describeThrown } from "../../../src/errors.ts";
+import type { LogSink } from "../../../src/log.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { asError } from "../../../src/util/async.ts";
+import { type DrainDeps, type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
+import { LONGEST_LINGER_MS } from "../../../src/worker/drain/lingering.ts";
+import { checkedBudget } from "../../../src/worker/drain/options.ts";
+import { ErrorReports } from "../../../src/worker/error_reports.ts";
+import { withListener } from "../../../src/worker/listeners.ts";
+import { consoleLog, harmless } from "../../platform/workers/console_log.ts";
+import { workersLimits } from "../../platform/workers/limits.ts";
+import type { WorkersPlatformOptions } from "../../platform/workers.ts";
+import type { ObjectContext } from "../types.ts";
+import { ObjectAlarm } from "./alarm.ts";
+import { gapAfter, goesOn, growingGaps } from "./gaps.ts";
+import { PacedEvents } from "./paced_events.ts";
+import { objectPlatform } from "./platform.ts";
+import { SchedulesOnce } from "./schedules_once.ts";
+
+export interface BrokerDrainsOptions
+  extends Pick<DrainDeps, "queues" | "budget" | "log" | "on">,
+    Pick<WorkersPlatformOptions, "plan" | "limits"> {
+  definition(): WorkerDefinition;
+  /** Receives the failures of whole drains. */
+  readonly onError?: OnError | undefined;
+  /** Connects for one drain. */
+  withBroker(platform: Platform, drain: (broker: Broker) => Promise<DrainReport>): Promise<DrainReport>;
+  /** True if somebody reads the `left` of the reports. Default false. */
+  readonly countsLeft?: boolean;
+  /** Returns the longest pause after a drain, in milliseconds. By default the object does not poll. */
+  idleMs?(report: DrainReport): number;
+}
+
+/** A round waits in memory for work that is this near, in milliseconds. Each alarm is a billed write. */
+const NEAR_MS = 2_000;
+/**
+ * A round asks for an alarm this often, in milliseconds. That keeps the object alive, wakes it after a crash,
+ * and renews its 30 seconds of processor time.
+ */
+const EVENT_MS = 15_000;
+/** Due times vary with the broker's latency. The alarm is not moved by less than this, in milliseconds. */
+const SLACK_MS = 250;
+
+export class BrokerDrains {
+  readonly alarm: ObjectAlarm;
+  readonly events: PacedEvents;
+  readonly #options: BrokerDrainsOptions;
+  readonly #platform: Platform;
+  readonly #log: LogSink;
+  readonly #once = new SchedulesOnce();
+  /** The pauses after drains that fail, or cannot get a job that is due. */
+  readonly #backoff = growingGaps({ min: 1_000, max: 60_000 });
+  #stopping = new AbortController();
+  #round: Promise<void> | undefined;
+  #isPoked = false;
+  /** Makes the running drain claim again, or ends the pause before the next one. */
+  #wake: (() => void) | undefined;
+
+  constructor(ctx: ObjectContext, options: BrokerDrainsOptions) {
+    const { plan = "free", limits } = options;
+    this.#options = options;
+    this.#log = harmless(options.log ?? consoleLog);
+    this.alarm = new ObjectAlarm(ctx.storage, (error) => void this.#report("Could not set the alarm", error));
+    this.alarm.recall();
+    this.events = new PacedEvents(workersLimits(plan, "alarm", limits).requests, (at) =>
+      this.alarm.setBy(at),
+    );
+    this.events.onGranted = () => this.#wake?.();
+    this.#platform = objectPlatform(this.events, { ctx, plan, limits });
+  }
+
+  /** Call when the broker may have new work. If that begins an event, tell `events` first. */
+  poke(): void {
+    this.#isPoked = true;
+    this.#wake?.();
+    this.#round ??= this.#runRound();
+  }
+
+  /** Call when the alarm has gone off. Resolves when the round ends, or wants another event. */
+  alarmed(mayDrain = true): Promise<void> {
+    const isAskedFor = this.events.wantedAt < Infinity && this.#round !== undefined;
+    this.alarm.fired();
+    return this.events.alarm(() => {
+      if (mayDrain && !isAskedFor) this.poke();
+      return this.#round;
+    });
+  }
+
+  /** Ends the round gracefully, and deletes the alarm. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    this.#wake?.();
+    await this.#round;
+    this.#stopping = new AbortController();
+    this.alarm.clear();
+  }
+
+  async #runRound(): Promise<void> {
+    const { signal } = this.#stopping;
+    const timer = setInterval(() => void this.events.renew(), EVENT_MS);
+    let pauseMs = await this.#drainOnce(signal);
+    while ((this.#isPoked || pauseMs <= NEAR_MS) && !signal.aborted) {
+      await this.#pause(this.#isPoked ? 0 : pauseMs);
+      if (!signal.aborted) pauseMs = await this.#drainOnce(signal);
+    }
+    clearInterval(timer);
+    this.#round = this.#wake = undefined;
+    if (pauseMs < Infinity && !signal.aborted) this.alarm.setBy(Date.now() + pauseMs, SLACK_MS);
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, ms);
+      this.#wake = () => resolve(clearTimeout(timer));
+    });
+  }
+
+  /** Returns the milliseconds until the next drain. Never rejects. */
+  async #drainOnce(signal: AbortSignal): Promise<number> {
+    const options = this.#options;
+    try {
+      const report = await options.withBroker(this.#platform, (broker) => this.#drain(broker, signal));
+      const { nextDueMs } = report;
+      const jobs = report.jobs + report.acked + report.dead;
+      if (goesOn(report) && !signal.aborted) await this.events.renew();
+      if (jobs > 0 || nextDueMs !== 0) this.#backoff.begin();
+      const retryMs = nextDueMs === 0 ? this.#backoff.next(Math.random()) : Infinity;
+      return gapAfter({ jobs, nextDueMs }, Math.min(retryMs, options.idleMs?.(report) ?? Infinity));
+    } catch (error) {
+      const retryInMs = this.#backoff.next(Math.random());
+      await this.#report("Could not drain the queues", error, { retryInMs });
+      // An `onError` that enqueues would otherwise repeat the drain without a pause.
+      this.#isPoked = false;
+      return retryInMs;
+    }
+  }
+
+  #drain(broker: Broker, signal: AbortSignal): Promise<DrainReport> {
+    const { queues, on, countsLeft = false } = this.#options;
+    const platform = this.#platform;
+    const budget = {
+      maxWaitMs: 0,
+      maxRequests: this.events.forHandlers,
+      ...checkedBudget(this.#options.budget),
+    };
+    // Each job gets the time of a whole drain, however long this one has run.
+    const deadlines = new Map<string, number>();
+    const deadline = (): number => platform.now() + platform.limits.wallMs;
+    const definition = withListener(this.#once.of(this.#options.definition()), (event) => {
+      if (event.type === "started") deadlines.set(`${event.queue} ${event.jobId}`, deadline());
+      if (event.type === "finished") deadlines.delete(`${event.queue} ${event.jobId}`);
+    });
+    const onStart = (poll: (until?: number) => void): void => {
+      this.#wake = () => {
+        const [earliest = deadline()] = deadlines.values();
+        poll(budget.maxMs === undefined ? earliest : undefined);
+      };
+      if (this.#isPoked) poll();
+    };
+    this.#isPoked = false;
+    return hostedDrain(
+      definition,
+      { broker: this.events.pace(broker), platform, queues, budget, log: this.#log, on, signal },
+      { countsLeft, lingerMs: LONGEST_LINGER_MS, onStart },
+    );
+  }
+
+  async #report(message: string, error: unknown, fields: object = {}): Promise<void> {
+    const [platform, log, { onError }] = [this.#platform, this.#log, this.#options];
+    log("error", message, { error: describeThrown(error), ...fields });
+    if (onError === undefined) return;
+    const errors = new ErrorReports({ onError, platform, log, inContext: await platform.emptyContext?.() });
+    errors.storeFailed(asError(error), false);
+    await errors.flush();
+  }
+}
