@@ -1,5 +1,5 @@
 /**
- * The Platform of runtimes that are ordinary processes. Bun and Deno share it.
+ * The Platform of runtimes that are ordinary processes. Bun, Deno and Node share it.
  *
  * @module
  */

@@ -6,8 +6,8 @@ import { until } from "../../support/until.ts";
 import { BROKERS, deploy, TOKEN } from "./drains_app.ts";
 
 describe.each(Object.keys(BROKERS))("on %s", (kind) => {
-  let broker;
-  let app;
+  let broker: AsyncDisposable;
+  let app: Awaited<ReturnType<typeof deploy>>;
   beforeAll(async () => {
     broker = await BROKERS[kind]();
     app = await deploy(broker);

@@ -125,11 +125,11 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await using app = await deploy(broker);
     const statuses = async () =>
       Object.fromEntries((await doctor(app)).findings.map(({ check, status }) => [check, status]));
-    expect(await statuses()).toMatchObject({ start: "ok", renewal: "ok", "clean-up": "ok" });
+    expect(await statuses()).toMatchObject({ start: "ok", requests: "ok", "clean-up": "ok" });
     await app.workerd.setRules({ renews: false });
-    expect(await statuses()).toMatchObject({ start: "ok", renewal: "failed" });
+    expect(await statuses()).toMatchObject({ start: "ok", requests: "failed" });
     await app.workerd.setRules({ requests: null });
-    expect(await statuses()).toMatchObject({ start: "ok", renewal: "skipped" });
+    expect(await statuses()).toMatchObject({ start: "ok", requests: "skipped" });
   });
 
   test("a consumer object runs its own and other programs' jobs beside a long one", async () => {
@@ -167,10 +167,10 @@ test("a busy object's drain outlasts the time of one event, and cuts no job shor
   await using app = await deploy(broker, { vars, objects: { CONSUMER: "Consumer" } });
   const endsAt = performance.now() + wallMs * 1.2;
   // Each job ends only after the next has started.
-  for (let n = 0, endLast; performance.now() < endsAt; n++) {
+  for (let n = 0, endLast = () => {}; performance.now() < endsAt; n++) {
     const end = app.hold(`job${n}`);
     await run(app, `job${n}`);
-    endLast?.();
+    endLast();
     endLast = end;
   }
   expect(app.repeated()).toEqual([]);

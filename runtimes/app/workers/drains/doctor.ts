@@ -57,7 +57,7 @@ export async function checkDrains(
     findings.push(ok("start", `A job started ${ms} ms after its enqueue, in a new queue and a new object`));
     findings.push(await object.eddyCheckRenewal(new URL(PROBE_PATH, url).href));
   } catch (error) {
-    const check = findings.length === 0 ? "start" : "renewal";
+    const check = findings.length === 0 ? "start" : "requests";
     const fix = `${BINDING_FIX}. If that is so, look for the cause in the Worker's log`;
     findings.push(
       isEnqueued ? failed(check, "The object of EDDY_DRAINS has failed", fix) : failedFinding(check, error),
@@ -93,14 +93,14 @@ export async function checkRenewal(drains: BrokerDrains, url: string): Promise<F
   for (let sent = 0; !(await isRefused()); sent++) {
     if (sent === requests)
       return skipped(
-        "renewal",
+        "requests",
         `An event may make over ${requests} requests here, as on the paid plan or on your machine`,
       );
   }
   await drains.events.renew();
-  if (!(await isRefused())) return ok("renewal", "Each event renews the object's requests");
+  if (!(await isRefused())) return ok("requests", "Each event renews the object's requests");
   return failed(
-    "renewal",
+    "requests",
     "An event does not renew the object's requests, so jobs are cut short and repeat",
     "Remove the binding EDDY_DRAINS, so that the cron drains, and report this as a bug in Eddy",
   );
