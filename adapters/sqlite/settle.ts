@@ -1,4 +1,4 @@
-import type { FollowUp, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
+import type { Delivery, FollowUp, Save, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
 import { hasUnseen } from "../kit/messages.ts";
 import { append, takeAppended } from "./appends.ts";
 import { endCancelled, setStopping } from "./cancel.ts";
@@ -24,6 +24,16 @@ interface LeaseAtWork {
   touched: boolean;
 }
 
+/** A request while it is settled. */
+interface RequestAtWork {
+  readonly tables: Tables;
+  readonly now: number;
+  readonly addFollowUp: AddFollowUp;
+  readonly leases: Map<string, LeaseAtWork | undefined>;
+  readonly news: number[];
+  done: KeptDone | undefined;
+}
+
 /** The results of a request's settlements. */
 interface SettleOutcome {
   readonly results: readonly SettleResult[];
@@ -41,101 +51,16 @@ export function settleAll(
   now: number,
   addFollowUp: AddFollowUp,
 ): SettleOutcome {
-  const { sql, queue } = tables;
-  const leases = new Map<string, LeaseAtWork | undefined>();
-  const news: number[] = [];
-  let done: KeptDone | undefined;
-
-  const commit = ({ delivery, verdict }: Settlement, result: SettleResult): SettleResult => {
-    if (verdict.writes !== undefined) putRecords(tables, verdict.writes, now);
-    for (const followUp of verdict.enqueue ?? []) {
-      const added = addFollowUp(tables, followUp, now);
-      if (added !== undefined) news.push(added);
-    }
-    if (verdict.messages !== undefined) sendMessages(tables, delivery.id, verdict.messages);
-    return result;
-  };
-  const settle = (settlement: Settlement): SettleResult => {
-    const { delivery, verdict } = settlement;
-    const lease = leases.has(delivery.leaseId)
-      ? leases.get(delivery.leaseId)
-      : open(tables, delivery.leaseId, leases);
-    if (lease === undefined) return "lost";
-    const seq = seqOf(delivery);
-    if (lease.ended) return lease.held === undefined || lease.held.has(seq) ? "lost" : "done";
-    if (verdict.kind !== "save" && lease.stopping.includes(seq)) {
-      lease.stopping = lease.stopping.filter((other) => other !== seq);
-      lease.touched = true;
-      setStopping(tables, lease.n, lease.stopping);
-      endCancelled(tables, seq, now);
-    }
-    // The lease is held but the delivery is not, so it was settled before, or cancelled.
-    if (lease.held === undefined || !lease.held.has(seq)) return "done";
-    const mayHaveMailbox = lease.isSignalled || hadMailbox(delivery);
-    const row = mayHaveMailbox && verdict.seen !== undefined ? sql.mailboxOf.get(seq) : undefined;
-    const result = hasUnseen(verdict, row && sql.mailboxes.signalsOf(row)) ? "unseen" : "done";
-    if (result === "unseen" && verdict.kind !== "save") return result;
-    if (verdict.kind === "save" && verdict.isAppended) {
-      append(sql, seq, verdict.saved);
-      lease.mayHaveAppends = true;
-      return commit(settlement, result);
-    }
-    const saved = verdict.isAppended ? undefined : verdict.saved;
-    const isKept = verdict.kind !== "ack" || verdict.keep !== undefined;
-    let added = (verdict.isAppended && isKept && verdict.saved) || "";
-    if (lease.mayHaveAppends) {
-      if (isKept && (saved === undefined || verdict.kind === "save"))
-        added = (takeAppended(sql, seq) ?? "") + added;
-      else sql.forgetAppended.run(seq);
-    }
-    // These write the job's row anyway, and a Durable Object pays for each write.
-    const takesText = verdict.kind === "retry" || verdict.kind === "ack";
-    const text: LastText = [saved ?? null, added || null];
-    if (added !== "" && !takesText) sql.saveAppended.run(added, seq);
-    if (verdict.kind === "save") {
-      sql.saveNewer.run(verdict.saved, seq);
-      return commit(settlement, result);
-    }
-    if (saved !== undefined && !takesText) sql.save.run(saved, seq);
-    lease.held.delete(seq);
-    lease.touched = true;
-    const hasEnded = verdict.kind === "ack" || verdict.kind === "dead";
-    if (hasEnded && holdsId(delivery)) startWindow(tables, seq, now, verdict.keepIdMs);
-    if (verdict.kind === "dead") sql.groups.count(sql.look.get(seq), "dead");
-    if (verdict.kind === "ack" && verdict.member !== undefined)
-      sql.groups.count(sql.look.get(seq), verdict.member);
-    switch (verdict.kind) {
-      case "ack": {
-        const { keep } = verdict;
-        const ended = mayHaveMailbox ? closeMailbox(tables, seq, now) : undefined;
-        if (keep === undefined) rememberEnded(tables, ended, now);
-        else done = keepDone(tables, seq, keep, text, ended, now, done);
-        sql.remove.run(seq);
-        if (keep !== undefined || mayHaveMailbox) forgetIfFollowed(tables, delivery);
-        if (delivery.key !== undefined) callAfterAck(tables, delivery.key, now);
-        break;
-      }
-      case "release":
-        sql.release.run(seq);
-        news.push(queue);
-        break;
-      default:
-        // With the rule `ordered`, a job keeps its turn while it waits for its retry.
-        if (delivery.key !== undefined && !tables.state.rules.perKey?.ordered)
-          if (verdict.kind === "dead" || !verdict.keepsTurn) sql.endTurn.run(seq);
-        if (move(tables, seq, verdict, text, mayHaveMailbox, now)) news.push(queue);
-        if (delivery.key !== undefined) callNext(tables, delivery.key, now);
-    }
-    return commit(settlement, result);
-  };
+  const work: RequestAtWork = { tables, now, addFollowUp, leases: new Map(), news: [], done: undefined };
   const results = settlements.map((settlement) => {
     try {
-      return settle(settlement);
+      return settle(work, settlement);
     } catch (error) {
       throw blame(error, () => settlement);
     }
   });
 
+  const { leases, news, done } = work;
   for (const lease of leases.values()) {
     if (lease?.held === undefined || !lease.touched) continue;
     // With cancelled jobs the lease goes on, so that renewals can report them.
@@ -146,15 +71,134 @@ export function settleAll(
   return { results, news };
 }
 
-function open(
-  tables: Tables,
-  id: string,
-  leases: Map<string, LeaseAtWork | undefined>,
-): LeaseAtWork | undefined {
+function settle(work: RequestAtWork, settlement: Settlement): SettleResult {
+  const { tables, now } = work;
+  const { delivery, verdict } = settlement;
+  const lease = leaseOf(work, delivery.leaseId);
+  if (lease === undefined) return "lost";
+  const seq = seqOf(delivery);
+  if (lease.ended) return lease.held === undefined || lease.held.has(seq) ? "lost" : "done";
+  if (verdict.kind !== "save" && lease.stopping.includes(seq)) {
+    lease.stopping = lease.stopping.filter((other) => other !== seq);
+    lease.touched = true;
+    setStopping(tables, lease.n, lease.stopping);
+    endCancelled(tables, seq, now);
+  }
+  // The lease is held but the delivery is not, so it was settled before, or cancelled.
+  if (lease.held === undefined || !lease.held.has(seq)) return "done";
+  const mayHaveMailbox = lease.isSignalled || hadMailbox(delivery);
+  const result = mayHaveMailbox && missesSignals(tables, seq, verdict) ? "unseen" : "done";
+  if (verdict.kind === "save") save(tables, lease, seq, verdict);
+  else if (result === "unseen") return result;
+  else {
+    const text = lastText(tables, lease, seq, verdict);
+    lease.held.delete(seq);
+    lease.touched = true;
+    noteEnd(work, delivery, seq, verdict);
+    if (verdict.kind === "ack") ack(work, delivery, seq, verdict, text, mayHaveMailbox);
+    else giveBack(work, delivery, seq, verdict, text, mayHaveMailbox);
+  }
+  commit(work, settlement);
+  return result;
+}
+
+function leaseOf({ tables, leases }: RequestAtWork, id: string): LeaseAtWork | undefined {
+  if (leases.has(id)) return leases.get(id);
   const row = findLease(tables, id);
   const lease = row && { ...row, held: row.held && new Set(row.held), touched: false };
   leases.set(id, lease);
   return lease;
+}
+
+function missesSignals({ sql }: Tables, seq: number, verdict: Verdict | Save): boolean {
+  const row = verdict.seen === undefined ? undefined : sql.mailboxOf.get(seq);
+  return hasUnseen(verdict, row && sql.mailboxes.signalsOf(row));
+}
+
+function save({ sql }: Tables, lease: LeaseAtWork, seq: number, { saved, isAppended }: Save): void {
+  if (isAppended) {
+    append(sql, seq, saved);
+    lease.mayHaveAppends = true;
+    return;
+  }
+  const added = lease.mayHaveAppends && takeAppended(sql, seq);
+  if (added) sql.saveAppended.run(added, seq);
+  sql.saveNewer.run(saved, seq);
+}
+
+/** Returns the text with which a job leaves its lease. Stores it too, except for a retry or an ack. */
+function lastText({ sql }: Tables, lease: LeaseAtWork, seq: number, verdict: Verdict): LastText {
+  const saved = verdict.isAppended ? undefined : verdict.saved;
+  const isKept = verdict.kind !== "ack" || verdict.keep !== undefined;
+  let added = (verdict.isAppended && isKept && verdict.saved) || "";
+  if (lease.mayHaveAppends) {
+    if (isKept && saved === undefined) added = (takeAppended(sql, seq) ?? "") + added;
+    else sql.forgetAppended.run(seq);
+  }
+  // These write the job's row anyway, and a Durable Object pays for each write.
+  const takesText = verdict.kind === "retry" || verdict.kind === "ack";
+  if (added !== "" && !takesText) sql.saveAppended.run(added, seq);
+  if (saved !== undefined && !takesText) sql.save.run(saved, seq);
+  return [saved ?? null, added || null];
+}
+
+/** If the job has ended, starts the window of its id and counts it for its group. */
+function noteEnd({ tables, now }: RequestAtWork, delivery: Delivery, seq: number, verdict: Verdict): void {
+  const { sql } = tables;
+  const hasEnded = verdict.kind === "ack" || verdict.kind === "dead";
+  if (hasEnded && holdsId(delivery)) startWindow(tables, seq, now, verdict.keepIdMs);
+  if (verdict.kind === "dead") sql.groups.count(sql.look.get(seq), "dead");
+  if (verdict.kind === "ack" && verdict.member !== undefined)
+    sql.groups.count(sql.look.get(seq), verdict.member);
+}
+
+function ack(
+  work: RequestAtWork,
+  delivery: Delivery,
+  seq: number,
+  { keep }: Extract<Verdict, { kind: "ack" }>,
+  text: LastText,
+  mayHaveMailbox: boolean,
+): void {
+  const { tables, now } = work;
+  const ended = mayHaveMailbox ? closeMailbox(tables, seq, now) : undefined;
+  if (keep === undefined) rememberEnded(tables, ended, now);
+  else work.done = keepDone(tables, seq, keep, text, ended, now, work.done);
+  tables.sql.remove.run(seq);
+  if (keep !== undefined || mayHaveMailbox) forgetIfFollowed(tables, delivery);
+  if (delivery.key !== undefined) callAfterAck(tables, delivery.key, now);
+}
+
+/** Releases a job, or makes it a retry or a dead letter. */
+function giveBack(
+  { tables, now, news }: RequestAtWork,
+  delivery: Delivery,
+  seq: number,
+  verdict: Exclude<Verdict, { kind: "ack" }>,
+  text: LastText,
+  mayHaveMailbox: boolean,
+): void {
+  const { sql, queue } = tables;
+  if (verdict.kind === "release") {
+    sql.release.run(seq);
+    news.push(queue);
+    return;
+  }
+  // With the rule `ordered`, a job keeps its turn while it waits for its retry.
+  if (delivery.key !== undefined && !tables.state.rules.perKey?.ordered)
+    if (verdict.kind === "dead" || !verdict.keepsTurn) sql.endTurn.run(seq);
+  if (move(tables, seq, verdict, text, mayHaveMailbox, now)) news.push(queue);
+  if (delivery.key !== undefined) callNext(tables, delivery.key, now);
+}
+
+/** Stores the records, jobs and messages that travel with a verdict. */
+function commit({ tables, now, addFollowUp, news }: RequestAtWork, { delivery, verdict }: Settlement): void {
+  if (verdict.writes !== undefined) putRecords(tables, verdict.writes, now);
+  for (const followUp of verdict.enqueue ?? []) {
+    const added = addFollowUp(tables, followUp, now);
+    if (added !== undefined) news.push(added);
+  }
+  if (verdict.messages !== undefined) sendMessages(tables, delivery.id, verdict.messages);
 }
 
 /**
