@@ -121,6 +121,7 @@ export const JOB_DURATIONS: DurationNames = {
   expires: "expiresMs",
 };
 const JOB = options({ body: v.unknown(), ...JOB_OPTIONS });
+type ValidJob = v.InferOutput<typeof JOB>;
 
 /** The header of a job that expires: how long it is of use, in milliseconds after it was enqueued. */
 export const EXPIRES_HEADER = "eddy-expires-ms";
@@ -141,6 +142,10 @@ export interface EnqueueTarget {
   /** The headers that the enqueuing job passes on. */
   readonly inherited?: JobHeaders | undefined;
 }
+
+type TargetBroker = EnqueueTarget["broker"];
+type TargetQueue = Pick<QueueRef, "name" | "schema">;
+type StoredHeaders = NewJob["headers"];
 
 /** The queues whose bodies have had a warning. */
 const warned = new WeakSet<object>();
@@ -179,11 +184,12 @@ export function encoderFor(target: EnqueueTarget, queue: QueueRef): (body: unkno
  * @throws {NotSupportedError} when the broker cannot do what an option asks for.
  */
 export function toNewJobs(
-  { broker, platform, findsJobs, inherited }: EnqueueTarget,
-  queue: Pick<QueueRef, "name" | "schema">,
+  target: EnqueueTarget,
+  queue: TargetQueue,
   jobs: readonly unknown[],
   encode: (body: unknown, purpose: string) => RawBody,
 ): NewJob[] {
+  const { broker, platform, inherited } = target;
   assertQueue(queue);
   const { name } = queue;
   if (!takesName(broker, name))
@@ -198,84 +204,105 @@ export function toNewJobs(
     if (dueAt !== undefined) now ||= platform.wallNow();
     const timed = dueAt === undefined ? job : { ...job, delay: Math.max(0, Math.ceil(dueAt - now)) };
     const given = inMilliseconds(withAppHeaders(timed, inherited), JOB_DURATIONS, purpose);
-    const {
-      id,
-      unique = "untilDone",
-      key,
-      tags = [],
-      body,
-      headers = {},
-      priority = "normal",
-      delayMs = 0,
-      maxDelayMs,
-      expiresMs,
-    } = validate(JOB, given, purpose);
-    if (dueAt !== undefined && delayMs >= (expiresMs ?? Infinity))
-      throw invalid(
-        ...asGiven(given, "expiresMs"),
-        purpose,
-        "it counts from now, so the job would expire before its date",
-      );
-    if (dueAt !== undefined) headers[DUE_HEADER] = String(dueAt);
-    else if (delayMs > TIMESTAMPS.from && delayMs < TIMESTAMPS.to)
-      throw invalid(
-        ...asGiven(given, "delayMs"),
-        purpose,
-        "it looks like a timestamp. Pass a Date or a duration",
-      );
+    const valid = validate(JOB, given, purpose);
+    const { tags = [], headers = {}, maxDelayMs } = valid;
     const isRun = hasWorkflow || tags.length > 0;
-    if (tags.length > 0) {
-      if (hasPlainHandler(queue))
-        throw invalid("tags", tags, purpose, "only runs of workflows have tags. Use a key");
-      mustSupport(broker, "commit", "tags", purpose);
-    }
-    if (id !== undefined) mustSupport(broker, "dedupe", "id", purpose);
-    if (unique !== "untilDone") {
-      mustSupport(broker, "unique", "unique", purpose);
-      if (id === undefined) throw invalid("unique", unique, purpose, "it needs an id. Add an id");
-      if (isRun) throw invalid("unique", unique, purpose, NO_UNIQUE_RUNS);
-    }
+    assertDelay(valid, given, dueAt, purpose);
+    if (dueAt !== undefined) headers[DUE_HEADER] = String(dueAt);
+    assertTags(broker, queue, tags, purpose);
+    assertUnique(broker, valid, isRun, purpose);
     if (maxDelayMs !== undefined) {
-      if (unique !== "latest" || (dueAt ?? delayMs) === 0 || delayMs > maxDelayMs)
-        throw invalid(
-          ...asGiven(given, "maxDelayMs"),
-          purpose,
-          'it needs unique: "latest", and a delay that is no longer',
-        );
-      if (!findsJobs)
-        throw invalid(
-          ...asGiven(given, "maxDelayMs"),
-          purpose,
-          "only a producer can find the job that waits. Use its enqueue",
-        );
+      const why = whyNoMaxDelay(target, valid, maxDelayMs, dueAt);
+      if (why !== undefined) throw invalid(...asGiven(given, "maxDelayMs"), purpose, why);
       headers[DEADLINE_HEADER] = String(Math.floor(platform.wallNow()) + maxDelayMs);
     }
-    if (key !== undefined) mustSupport(broker, "keys", "key", purpose);
-    if (delayMs > 0) mustSupport(broker, "delay", "delay", purpose);
-    if (priority !== "normal") mustSupport(broker, "priority", "priority", purpose);
+    assertOrdering(broker, valid, purpose);
     let raw: RawBody;
     try {
-      raw = encode(body, purpose);
+      raw = encode(valid.body, purpose);
     } catch (error) {
       throw error instanceof InvalidOptionError ? error : invalidBody(name, index, malformed(error));
     }
-    // Every caller checks the body before it sends the job.
-    const stored = storedHeaders(headers, purpose);
-    const checked = queue.schema === undefined ? stored : { ...stored, [CHECKED_HEADER]: "1" };
-    const mark = isRun ? RUN_HEADER : unique === "untilDone" ? undefined : UNIQUE_HEADER;
-    const all = mark === undefined ? checked : { ...checked, [mark]: "1" };
-    const made: NewJob = {
-      id: id === undefined ? platform.randomId() : storedId(id),
-      body: typeof raw === "string" ? raw : copied(raw, purpose),
-      headers: expiresMs === undefined ? all : { ...all, [EXPIRES_HEADER]: String(expiresMs) },
-      priority,
-      delayMs,
-      dedupe: id !== undefined,
-      ...(unique !== "untilDone" && { unique }),
-      ...(key !== undefined && { key: storedId(key) }),
-    };
+    const marked = withMarks(storedHeaders(headers, purpose), queue, valid, isRun);
+    const made = newJob(platform, valid, raw, marked, purpose);
     return isRun && supports(broker, "commit") ? listedJob(name, made, tags, platform.wallNow()) : made;
   });
+}
+
+function assertDelay(job: ValidJob, given: object, dueAt: number | undefined, purpose: string): void {
+  const { delayMs = 0, expiresMs = Infinity } = job;
+  if (dueAt !== undefined && delayMs >= expiresMs) {
+    const why = "it counts from now, so the job would expire before its date";
+    throw invalid(...asGiven(given, "expiresMs"), purpose, why);
+  }
+  if (dueAt === undefined && delayMs > TIMESTAMPS.from && delayMs < TIMESTAMPS.to) {
+    const why = "it looks like a timestamp. Pass a Date or a duration";
+    throw invalid(...asGiven(given, "delayMs"), purpose, why);
+  }
+}
+
+function assertTags(broker: TargetBroker, queue: TargetQueue, tags: string[], purpose: string): void {
+  if (tags.length === 0) return;
+  if (hasPlainHandler(queue))
+    throw invalid("tags", tags, purpose, "only runs of workflows have tags. Use a key");
+  mustSupport(broker, "commit", "tags", purpose);
+}
+
+function assertUnique(broker: TargetBroker, job: ValidJob, isRun: boolean, purpose: string): void {
+  const { id, unique = "untilDone" } = job;
+  if (id !== undefined) mustSupport(broker, "dedupe", "id", purpose);
+  if (unique === "untilDone") return;
+  mustSupport(broker, "unique", "unique", purpose);
+  if (id === undefined) throw invalid("unique", unique, purpose, "it needs an id. Add an id");
+  if (isRun) throw invalid("unique", unique, purpose, NO_UNIQUE_RUNS);
+}
+
+function whyNoMaxDelay(
+  { findsJobs }: EnqueueTarget,
+  { unique, delayMs = 0 }: ValidJob,
+  maxDelayMs: number,
+  dueAt: number | undefined,
+): string | undefined {
+  if (unique !== "latest" || (dueAt ?? delayMs) === 0 || delayMs > maxDelayMs)
+    return 'it needs unique: "latest", and a delay that is no longer';
+  return findsJobs ? undefined : "only a producer can find the job that waits. Use its enqueue";
+}
+
+/** Checks that the broker has the options that decide when a job gets its turn. */
+function assertOrdering(broker: TargetBroker, job: ValidJob, purpose: string): void {
+  const { key, delayMs = 0, priority = "normal" } = job;
+  if (key !== undefined) mustSupport(broker, "keys", "key", purpose);
+  if (delayMs > 0) mustSupport(broker, "delay", "delay", purpose);
+  if (priority !== "normal") mustSupport(broker, "priority", "priority", purpose);
+}
+
+/** Adds the headers that tell a worker how to treat the job. */
+function withMarks(stored: StoredHeaders, queue: TargetQueue, job: ValidJob, isRun: boolean): StoredHeaders {
+  const { unique = "untilDone", expiresMs } = job;
+  // Every caller checks the body before it sends the job.
+  const checked = queue.schema === undefined ? stored : { ...stored, [CHECKED_HEADER]: "1" };
+  const mark = isRun ? RUN_HEADER : unique === "untilDone" ? undefined : UNIQUE_HEADER;
+  const all = mark === undefined ? checked : { ...checked, [mark]: "1" };
+  return expiresMs === undefined ? all : { ...all, [EXPIRES_HEADER]: String(expiresMs) };
+}
+
+function newJob(
+  platform: EnqueueTarget["platform"],
+  { id, unique = "untilDone", key, priority = "normal", delayMs = 0 }: ValidJob,
+  raw: RawBody,
+  headers: StoredHeaders,
+  purpose: string,
+): NewJob {
+  return {
+    id: id === undefined ? platform.randomId() : storedId(id),
+    body: typeof raw === "string" ? raw : copied(raw, purpose),
+    headers,
+    priority,
+    delayMs,
+    dedupe: id !== undefined,
+    ...(unique !== "untilDone" && { unique }),
+    ...(key !== undefined && { key: storedId(key) }),
+  };
 }
 
 /**
@@ -329,12 +356,7 @@ export function withBody<Input>(
 }
 
 /** @throws {NotSupportedError} when the broker would ignore the option: a delayed job would run at once. */
-export function mustSupport(
-  to: EnqueueTarget["broker"],
-  needed: Capability,
-  option: string,
-  purpose: string,
-): void {
+export function mustSupport(to: TargetBroker, needed: Capability, option: string, purpose: string): void {
   if (!supports(to, needed))
     throw notSupported(to, `${option}, which is set ${purpose}`, "Leave it out, or use another broker");
 }
