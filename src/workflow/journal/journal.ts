@@ -40,6 +40,8 @@ export interface ScriptLine {
   readonly call: Call;
 }
 
+type EntryOf<Type extends JournalEntry["type"]> = JournalEntry & { readonly type: Type };
+
 /** The characters that a stored log line adds to its text. */
 const LOG_OVERHEAD = 60;
 /** A cancelled child may be silent for this long before its parent looks whether it has begun at all. */
@@ -67,7 +69,7 @@ export class Journal {
   /** The undos that have used up their attempts, and the closed children whose undos have. */
   failedUndos: Call[] = [];
   /** The failures of the code outside steps since the last line of the script. */
-  retries: (JournalEntry & { readonly type: "retry" })[] = [];
+  retries: EntryOf<"retry">[] = [];
   changes = new Set<string>();
   halt: Halt | undefined;
   hasReturned = false;
@@ -276,64 +278,24 @@ export class Journal {
     const call = ("call" in entry ? this.calls[entry.call] : undefined) as Call;
     switch (entry.type) {
       case "begin":
-        this.seed = entry.seed;
-        this.body = entry.seed === undefined ? entry.body : entry.nextBody;
-        this.starters = entry.starters ?? [];
-        this.inherited = entry.notUndone ?? [];
-        this.since = entry.at;
-        this.beganAt = Math.max(entry.at, entry.lastOutcomeAt ?? 0);
-        for (const name of entry.received ?? []) this.received.add(name);
-        return;
+        return this.#begin(entry);
       case "change":
         return void this.changes.add(entry.name);
       case "call":
         return this.#addCall(entry);
       case "start":
-        call.isStarted = true;
-        call.id = entry.id;
-        call.startVersion = entry.version;
-        if (entry.id !== undefined) this.childIds.add(entry.id);
-        else if (call.hasUndo) this.unsure.add(call);
-        return;
+        return this.#start(call, entry);
       case "stop":
-        call.isStarted = false;
-        call.isCut ||= entry.isCut === true;
-        if (entry.error !== undefined)
-          this.#doubt(call, call.hasUndo && (entry.isUnanswered ? "no-answer" : "threw"));
-        call.failures += entry.error === undefined ? 0 : 1;
-        if (entry.error !== undefined) call.failingSince ??= entry.at;
-        call.lastError = entry.error ?? call.lastError;
-        call.dueAt = entry.until;
-        if (!call.isCut) this.unsure.delete(call);
-        return;
+        return this.#stop(call, entry);
       case "end":
-        call.isStarted = false;
-        call.isCut = false;
-        call.outcome = entry;
-        if (entry.message !== undefined) this.received.add(entry.message);
-        this.unsure.delete(call);
-        this.#account(call, entry);
-        if (call.kind === "undo") this.open.delete(call);
-        else if (!entry.isHeld && this.open.delete(call)) this.#addLine("end", call);
-        return;
+        return this.#end(call, entry);
       case "late":
         if (this.stopping.delete(call) && entry.left === "failed-undo") this.failedUndos.push(call);
         return this.#account(call, entry);
       case "close":
-        call.isClosed = true;
-        call.closedAt = entry.at;
-        // 0.4.0 did not record when a call had lost.
-        call.lostAt = entry.lostAt ?? (this.seed || this.halt ? undefined : this.script.length);
-        if (call.lostAt !== undefined) this.losers.add(call);
-        if (entry.isAwaited) this.stopping.add(call);
-        if (entry.isAwaited) call.dueAt = entry.at + FIRST_PROBE_MS;
-        return void this.open.delete(call);
+        return this.#close(call, entry);
       case "control":
-        this.controls.add(entry.id);
-        if (entry.action !== "now") this.isPaused = entry.action === "pause";
-        else for (const one of this.open) if (!isListening(one)) one.dueAt &&= entry.at;
-        if (entry.action === "now") this.retries = this.retries.map((one) => ({ ...one, until: entry.at }));
-        return;
+        return this.#control(entry);
       case "return":
         this.hasReturned = true;
         this.#skippedFrom = entry.skippedFrom ?? Infinity;
@@ -345,6 +307,66 @@ export class Journal {
       case "finish":
         this.isFinished = true;
     }
+  }
+
+  #begin(entry: EntryOf<"begin">): void {
+    this.seed = entry.seed;
+    this.body = entry.seed === undefined ? entry.body : entry.nextBody;
+    this.starters = entry.starters ?? [];
+    this.inherited = entry.notUndone ?? [];
+    this.since = entry.at;
+    this.beganAt = Math.max(entry.at, entry.lastOutcomeAt ?? 0);
+    for (const name of entry.received ?? []) this.received.add(name);
+  }
+
+  #start(call: Call, entry: EntryOf<"start">): void {
+    call.isStarted = true;
+    call.id = entry.id;
+    call.startVersion = entry.version;
+    if (entry.id !== undefined) this.childIds.add(entry.id);
+    else if (call.hasUndo) this.unsure.add(call);
+  }
+
+  #stop(call: Call, entry: EntryOf<"stop">): void {
+    call.isStarted = false;
+    call.isCut ||= entry.isCut === true;
+    if (entry.error !== undefined) {
+      this.#doubt(call, call.hasUndo && (entry.isUnanswered ? "no-answer" : "threw"));
+      call.failures += 1;
+      call.failingSince ??= entry.at;
+    }
+    call.lastError = entry.error ?? call.lastError;
+    call.dueAt = entry.until;
+    if (!call.isCut) this.unsure.delete(call);
+  }
+
+  #end(call: Call, entry: EntryOf<"end">): void {
+    call.isStarted = false;
+    call.isCut = false;
+    call.outcome = entry;
+    if (entry.message !== undefined) this.received.add(entry.message);
+    this.unsure.delete(call);
+    this.#account(call, entry);
+    if (call.kind === "undo") this.open.delete(call);
+    else if (!entry.isHeld && this.open.delete(call)) this.#addLine("end", call);
+  }
+
+  #close(call: Call, entry: EntryOf<"close">): void {
+    call.isClosed = true;
+    call.closedAt = entry.at;
+    // 0.4.0 did not record when a call had lost.
+    call.lostAt = entry.lostAt ?? (this.seed || this.halt ? undefined : this.script.length);
+    if (call.lostAt !== undefined) this.losers.add(call);
+    if (entry.isAwaited) this.stopping.add(call);
+    if (entry.isAwaited) call.dueAt = entry.at + FIRST_PROBE_MS;
+    this.open.delete(call);
+  }
+
+  #control(entry: EntryOf<"control">): void {
+    this.controls.add(entry.id);
+    if (entry.action !== "now") this.isPaused = entry.action === "pause";
+    else for (const one of this.open) if (!isListening(one)) one.dueAt &&= entry.at;
+    if (entry.action === "now") this.retries = this.retries.map((one) => ({ ...one, until: entry.at }));
   }
 
   /** Notes what an outcome says about a call's work. */
