@@ -11,13 +11,16 @@ import { shownId } from "../names.ts";
 import { asError, ignoreRejection } from "../util/async.ts";
 import type { ErrorReports } from "./error_reports.ts";
 
+/** A claim was answered. */
+interface ClaimedEvent extends Extract<LoopEvent, { type: "claimed" }> {
+  /** How many of `got` are schedules. They are no jobs, and have no other events. Unset if none. */
+  readonly schedules?: number;
+}
+
 /** An event of one queue. */
 export type QueueEvent =
   | Exclude<LoopEvent, { type: "claimed" }>
-  | (Extract<LoopEvent, { type: "claimed" }> & {
-      /** How many of `got` are schedules. They are no jobs, and have no other events. Unset if none. */
-      readonly schedules?: number;
-    })
+  | ClaimedEvent
   /** A handler is about to be called with the job. */
   | {
       readonly type: "started";
