@@ -10,7 +10,6 @@ import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 import { assertImported, refuseMissingPackage } from "../platform/shared/missing_package.ts";
-import { connectRedisOverHttp } from "./redis_over_http.ts";
 import type { BrokerSpec, OneNodeSpec } from "./spec.ts";
 
 /** Loads the runtime's driver for a SQLite file. */
@@ -58,8 +57,10 @@ export async function connectBroker(
         wallNow: () => platform.wallNow(),
       });
     }
-    case "redis":
+    case "redis": {
+      const { connectRedisOverHttp } = await import("./redis_over_http.ts");
       return await connectRedisOverHttp(spec, platform, onWarning);
+    }
     case "redis-tcp":
       try {
         const library = await import("@redis/client");

@@ -1,8 +1,12 @@
 /**
  * Opens Redis over HTTP from its description. Unlike `open.ts`, it also loads on Cloudflare Workers.
  *
+ * Workers import the adapter statically. Behind an `import()`, esbuild wraps every module that it uses in a
+ * function, which V8 then parses twice.
+ *
  * @module
  */
+import { HttpBroker } from "../../adapters/redis/http_broker.ts";
 import type { Broker } from "../../src/broker.ts";
 import type { Platform } from "../../src/platform.ts";
 import { assertImported, refuseMissingPackage } from "../platform/shared/missing_package.ts";
@@ -16,7 +20,6 @@ export async function connectRedisOverHttp(
   try {
     const { Redis } = await import("@upstash/redis");
     assertImported("@upstash/redis", Redis);
-    const { HttpBroker } = await import("../../adapters/redis/http_broker.ts");
     return new HttpBroker(Redis, { ...options, ...(onWarning && { onWarning }) });
   } catch (error) {
     return refuseMissingPackage("@upstash/redis", error, platform.name);

@@ -16,6 +16,7 @@ import { routeWithFiles } from "./dashboard.ts";
 import type { ConnectUrl } from "./host.ts";
 import { partsOf, workersJobs } from "./jobs.ts";
 import { createQueueObject } from "./object.ts";
+import { rehearsedRedis } from "./rehearsal/redis_replies.ts";
 import type { ChooseRehearsed } from "./rehearsal/rehearse.ts";
 import type { OpenRehearsed } from "./rehearsal/stage.ts";
 
@@ -38,8 +39,5 @@ export async function connectOverHttp(spec: BrokerSpec, platform: Platform): Pro
   );
 }
 
-/** Loads the adapter as `connectOverHttp` does, so that Workers with other brokers never run it. */
-export const openRehearsedRedis: OpenRehearsed = async (stage, platform) => {
-  const { rehearsedRedis } = await import("./rehearsal/redis_replies.ts");
-  return await connectOverHttp({ kind: "redis", ...rehearsedRedis(stage) }, platform);
-};
+export const openRehearsedRedis: OpenRehearsed = (stage, platform) =>
+  connectOverHttp({ kind: "redis", ...rehearsedRedis(stage) }, platform);

@@ -132,6 +132,8 @@ interface Expected {
 const CORE = ["adapters/kit", "devalue", "runtimes/platform", "runtimes/workers", "src", "valibot"];
 const HTTP = ["hono", "src/http"];
 const REDIS = ["@upstash", "adapters/redis", "uncrypto"];
+/** `eddy/app` opens Redis from a URL. */
+const BY_URL = [...REDIS, "runtimes/brokers"];
 
 const EXAMPLES: readonly Expected[] = [
   {
@@ -157,7 +159,7 @@ const EXAMPLES: readonly Expected[] = [
   {
     name: "a Worker with NATS",
     config: () => "examples/workers_nats/wrangler.toml",
-    rooms: [...CORE, ...HTTP, ...REDIS, "adapters/nats", "nats.ws", ...OF_EXAMPLES, "examples/workers_nats"],
+    rooms: [...CORE, ...HTTP, ...BY_URL, "adapters/nats", "nats.ws", ...OF_EXAMPLES, "examples/workers_nats"],
   },
   {
     name: "a Worker with Postgres",
@@ -202,7 +204,7 @@ const TEMPLATES: readonly Expected[] = [
         () =>
           'import { createJobs } from "eddy/app"; export const EddyQueue = createJobs().QueueObject; export default {};',
       ),
-    rooms: [...ON_OBJECTS, ...DASHBOARD, ...REDIS],
+    rooms: [...ON_OBJECTS, ...DASHBOARD, ...BY_URL],
   },
   {
     name: "the template workers-redis",
@@ -233,6 +235,9 @@ describe("wrangler deploy --dry-run", () => {
       const bundle = await build(config());
       console.log(`${name}: ${kilobytes(bundle.bytes)}, ${kilobytes(bundle.compressedBytes)} after gzip`);
       expect(bundle.rooms).toEqual([...rooms].sort());
+      // V8 keeps a script with one such character in two bytes each. esbuild escapes none in a pattern.
+      if (!rooms.includes("ai"))
+        expect(readFileSync(bundle.file, "utf8").match(/\P{ASCII}.{0,40}/gu)).toBeNull();
     }, 120_000);
   }
 });
