@@ -12,7 +12,12 @@ import { natsDiagnostics } from "./diagnostics.ts";
 import { type NatsLibrary, useLibrary } from "./library.ts";
 import { NatsLink } from "./link.ts";
 import { queuesAmong } from "./names.ts";
-import { type NatsBrokerOptions, type ResolvedNatsOptions, resolveNatsOptions } from "./options.ts";
+import {
+  ignoredParameters,
+  type NatsBrokerOptions,
+  type ResolvedNatsOptions,
+  resolveNatsOptions,
+} from "./options.ts";
 import { NatsQueue, QueueParts } from "./queue.ts";
 import { NatsQueueState } from "./queue_state.ts";
 
@@ -54,11 +59,8 @@ export class BaseNatsBroker implements Broker {
     useLibrary(library);
     this.#options = resolveNatsOptions(options);
     this.#link = new NatsLink(this.#options);
-    const { urls, prefix } = this.#options;
-    if (urls.some((url) => (new URL(url).searchParams.get("prefix") ?? prefix) !== prefix))
-      this.#link.warn(
-        "NatsBroker ignores ?prefix= in its URL, so it uses other streams. Pass the option prefix",
-      );
+    for (const name of ignoredParameters(this.#options))
+      this.#link.warn(`NatsBroker ignores ?${name}= in its URL. Pass the option ${name}`);
   }
 
   get capabilities(): ReadonlySet<Capability> {

@@ -188,6 +188,27 @@ export function resolveNatsOptions(options: NatsBrokerOptions): ResolvedNatsOpti
   });
 }
 
+/** The options that the URL in `EDDY_BROKER` can set. */
+export const URL_PARAMETERS = [
+  "prefix",
+  "replicas",
+  "maxBytes",
+  "storage",
+  "index",
+  "connectTimeoutMs",
+] as const;
+
+/**
+ * Returns Eddy's parameters in the addresses that differ from the options. The constructor cannot obey them,
+ * because released programs would then use other streams, or ask for more than their server allows.
+ */
+export function ignoredParameters(options: ResolvedNatsOptions): string[] {
+  const queries = options.urls.map((url) => new URL(url).searchParams);
+  return URL_PARAMETERS.filter((name) =>
+    queries.some((query) => query.getAll(name).some((value) => value !== String(options[name]))),
+  );
+}
+
 function isWebSocketUrl(text: unknown): boolean {
   return typeof text === "string" && URL.canParse(text) && /^wss?:$/.test(new URL(text).protocol);
 }

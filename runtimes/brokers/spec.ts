@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { URL_PARAMETERS } from "../../adapters/nats/options.ts";
 import type { RedisSource, RedisSources } from "../../adapters/redis/sources.ts";
 import {
   originOf,
@@ -251,8 +252,10 @@ function takeSources(params: URLSearchParams, refuse: Refuse): RedisSources | un
   return sources.size === 0 ? undefined : Object.fromEntries(sources);
 }
 
+type NatsParameter = (typeof URL_PARAMETERS)[number];
+
 /** The parameters of a NATS URL. Each returns its setting, or undefined if the text is no valid value. */
-const NATS_PARAMETERS: Readonly<Record<string, [read: (text: string) => unknown, fix: string]>> = {
+const NATS_PARAMETERS: Readonly<Record<NatsParameter, [read: (text: string) => unknown, fix: string]>> = {
   prefix: [(text) => /^[\w-]{1,60}$/.exec(text)?.[0], "Use 1 to 60 characters of A-Z a-z 0-9 _ -"],
   replicas: [(text) => wholeIn(text, 1, 5), "Use a number from 1 to 5, such as ?replicas=3"],
   maxBytes: [
@@ -282,7 +285,7 @@ export function natsSpec(text: string, env: Env, refuse: Refuse): ChosenBroker {
   for (const [name, value] of nodes.flatMap(({ searchParams }) => [...searchParams])) {
     if (nearest(name, known) === undefined) continue;
     if (!known.includes(name)) refuseParameter(name, value, known, refuse);
-    const [read, fix] = NATS_PARAMETERS[name] as (typeof NATS_PARAMETERS)[string];
+    const [read, fix] = NATS_PARAMETERS[name as NatsParameter];
     const setting = read(value) ?? refuse(`${name}=${value.slice(0, 20)}`, fix);
     if ((settings[name] ?? setting) !== setting) refuse(`${name} has two values`, "Remove one of them");
     settings[name] = setting;

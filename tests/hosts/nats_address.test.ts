@@ -88,14 +88,24 @@ test.each([
   expect(() => chooseBroker(url, {})).not.toThrow("hush");
 });
 
-test.each([
-  [{}, 1],
-  [{ prefix: "shop" }, 0],
-])("NatsBroker with ?prefix=shop and the options %j warns %i times", async (options, count) => {
-  const warnings: string[] = [];
-  const url = `${nats.url}?prefix=shop`;
-  await new NatsBroker({ url, ...options, onWarning: (text) => warnings.push(text) }).close();
-  expect(warnings).toEqual(Array(count).fill(expect.stringContaining("Pass the option prefix")));
+test.each(
+  Object.entries({
+    prefix: "shop",
+    replicas: 3,
+    maxBytes: 4096,
+    storage: "memory",
+    index: true,
+    connectTimeoutMs: 9,
+  }),
+)("NatsBroker warns of ?%s= in any URL, unless the option says the same", async (name, value) => {
+  const warningsWith = async (options: object) => {
+    const warnings: string[] = [];
+    const url = [nats.url, `${nats.url}?${name}=${value}`];
+    await new NatsBroker({ url, ...options, onWarning: (text) => warnings.push(text) }).close();
+    return warnings;
+  };
+  expect(await warningsWith({})).toEqual([expect.stringContaining(`Pass the option ${name}`)]);
+  expect(await warningsWith({ [name]: value })).toEqual([]);
 });
 
 test("Redis over HTTP names a mistyped parameter in the same words", () => {

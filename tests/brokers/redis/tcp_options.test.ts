@@ -35,6 +35,7 @@ test.each([
   [{ url: "redis://:hush@localhost?prefix={a}" }, "expected 1 to 100 of"],
   [{ url: "redis://:hush@localhost?prefix=" }, "expected 1 to 100 of"],
   [{ url: "redis://:hush@localhost?prefix=a", prefix: "b" }, "another prefix than the option"],
+  [{ url: "redis://localhost?source=mail:hush" }, "unknown parameter"],
   [{ url: "redis://localhost", token: "hush" }, "token"],
 ])("%j is refused without its secret", (options, message) => {
   const create = () => new RedisTcpBroker(options as never);
