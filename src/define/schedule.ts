@@ -155,6 +155,8 @@ export interface ScheduleContext {
   readonly budget?: ScheduleBudget | undefined;
   /** True for the later drains of a Durable Object. They do not restore a schedule that a user deleted. */
   readonly isRepeated?: boolean | undefined;
+  /** @internal If set, due schedules advance without jobs, and each reports this text as an error. */
+  readonly skipReason?: string | undefined;
 }
 
 /** Returns the schedule that a job stands for, or undefined if it is an ordinary job. */

@@ -73,7 +73,7 @@ export class Keeper extends RecordKeeper {
     }
     void this.#work(host, async () => {
       if (needsSync) await this.#declarations.sync(version === undefined);
-      if (dueInMs === 0) await tickAll(this.#store, this.#log, this.sweep);
+      if (dueInMs === 0) await tickAll(this.#store, this.#log, this.sweep, this.context.skipReason);
     });
     return Infinity;
   }
@@ -91,7 +91,9 @@ export class Keeper extends RecordKeeper {
       if (host.isStopping()) return;
       this.#planCheck(host);
       if (!this.isBusy && host.isFull() && platform.now() >= Math.max(this.#dueAt, this.retryAt))
-        void this.#work(host, () => tickUnlessPaused(this.#store, this.#log, this.sweep));
+        void this.#work(host, () =>
+          tickUnlessPaused(this.#store, this.#log, this.sweep, this.context.skipReason),
+        );
     });
   }
 

@@ -32,27 +32,37 @@ interface Tick extends ScheduleChange {
 }
 
 /** Advances the schedules that are due. Stops early if another worker is doing the same. */
-export async function tickAll(store: ScheduleStore, log: ScheduleLog, sweep: Sweep): Promise<void> {
+export async function tickAll(
+  store: ScheduleStore,
+  log: ScheduleLog,
+  sweep: Sweep,
+  skipReason?: string,
+): Promise<void> {
   for (let hasMore = true; hasMore; ) {
     const page = await store.read({ kind: "due" });
     // Lazily, so that only the jobs of one batch are in memory.
     const ticks = page.records
       .values()
       .filter((record) => !isOfRuns(record))
-      .map((record) => tickOf(store, record, log));
+      .map((record) => tickOf(store, record, log, skipReason));
     for (const batch of store.batches(ticks)) if (!(await writeTicks(store, batch, log))) return;
     hasMore = (await sweep(page)) && page.hasMore;
   }
 }
 
 /** Like `tickAll`, for a caller without a claim's reply, which would account for a pause of the queue. */
-export async function tickUnlessPaused(store: ScheduleStore, log: ScheduleLog, sweep: Sweep): Promise<void> {
+export async function tickUnlessPaused(
+  store: ScheduleStore,
+  log: ScheduleLog,
+  sweep: Sweep,
+  skipReason?: string,
+): Promise<void> {
   if ((await store.read({ kind: "due" })).records.length === 0) return;
   const sizes = await store.send("sizes", async () => store.queue.sizes?.());
-  if (!sizes?.paused) await tickAll(store, log, sweep);
+  if (!sizes?.paused) await tickAll(store, log, sweep, skipReason);
 }
 
-function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog): Tick {
+function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog, skipReason?: string): Tick {
   const { name, version, value } = record;
   if (name === MAIN_RECORD) return store.manifestChange(version, JSON.parse(value));
   try {
@@ -60,6 +70,10 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog): Ti
     const most = Math.min(store.queue.limits.maxEnqueue, Math.ceil(MAX_LENGTH / value.length));
     const { skipsOverlap, last } = entry;
     const { runs, next } = advance(entry, store.platform.wallNow(), skipsOverlap ? Infinity : most);
+    if (skipReason !== undefined && runs.length > 0) {
+      log("error", skipReason, nameInRecord(name), new Error(skipReason));
+      return store.change(name, version, next && { ...next, last });
+    }
     const jobs = (skipsOverlap ? runs.slice(-1) : runs).map((at) => toDueJob(entry, at));
     const tick = { ...store.change(name, version, next), jobs };
     if (!skipsOverlap || last === undefined || next === undefined || jobs.length === 0) return tick;

@@ -19,13 +19,14 @@ import { createQueueObject } from "./object.ts";
 import { rehearsedRedis } from "./rehearsal/redis_replies.ts";
 import type { ChooseRehearsed } from "./rehearsal/rehearse.ts";
 import type { OpenRehearsed } from "./rehearsal/stage.ts";
+import { warningOfUpstash } from "./unused_upstash.ts";
 
 export function appJobs(options: JobsOptions, connectUrl: ConnectUrl, choose: ChooseRehearsed): Jobs {
   const jobs = workersJobs(options, connectUrl, choose);
   return Object.assign(jobs, {
     dashboard: (given: DashboardOptions = {}) =>
       partsOf(jobs).waking.route(routeWithFiles(jobs, files, given)),
-    QueueObject: createQueueObject(jobs),
+    QueueObject: warningOfUpstash(createQueueObject(jobs), partsOf(jobs).settings),
   });
 }
 
@@ -33,9 +34,9 @@ export function appJobs(options: JobsOptions, connectUrl: ConnectUrl, choose: Ch
 export async function connectOverHttp(spec: BrokerSpec, platform: Platform): Promise<Broker> {
   if (spec.kind === "redis") return await connectRedisOverHttp(spec, platform);
   throw new InvalidOptionError(
-    "This Worker has no usable broker. Bind QueueObject as EDDY_QUEUE and leave out EDDY_BROKER, " +
-      "set UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN, set EDDY_BROKER to an https:// (Redis) " +
-      "or wss:// (NATS) URL, or pass a function as broker",
+    "This Worker has no usable broker. Set EDDY_BROKER to an https:// (Redis) or wss:// (NATS) URL, and " +
+      "EDDY_BROKER_TOKEN to its token. Or pass a function as broker, or bind QueueObject as EDDY_QUEUE and " +
+      "leave out EDDY_BROKER",
   );
 }
 

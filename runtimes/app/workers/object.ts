@@ -18,11 +18,12 @@ import type {
 import { type QueueObjectOptions, queueObject } from "../../workers/objects/queue_object.ts";
 import type { ObjectContext, ObjectId, ObjectInstance, ObjectNamespace } from "../../workers/types.ts";
 import type { ObjectClass } from "../host.ts";
-import type { BaseJobs } from "../jobs.ts";
-import type { Settings } from "../options.ts";
-import { objectPrefix, type Variables } from "../partition_options.ts";
+import type { BaseJobs, JobsParts } from "../jobs.ts";
+import { objectPrefix, type Partitions, type Variables } from "../partition_options.ts";
 import { unservedQueueCheck } from "../unlisted_handlers.ts";
 import { drainingObject } from "./drains/object.ts";
+import { withSchedulesWhileUsed } from "./former_broker.ts";
+import { namespaceOf, type WorkersHost } from "./host.ts";
 import { partsOf } from "./jobs.ts";
 
 /**
@@ -35,18 +36,25 @@ export function createQueueObject(jobs: BaseJobs): ObjectClass {
 
 function keepingObject(jobs: BaseJobs): ObjectClass {
   const { settings } = partsOf(jobs);
-  const options = { ...objectOptions(settings), plan: settings.plan, budget: settings.budget };
+  const options = { ...objectOptions(partsOf(jobs)), plan: settings.plan, budget: settings.budget };
   if (!settings.hasWorker) return queueObject(options);
   return warningObject(queueObject({ ...options, definition: settings.worker }), jobs.worker);
 }
 
 /**
- * Lets a Durable Object find its partition. One class serves them all, so an object looks for the name that
- * leads to its own id.
+ * Lets a Durable Object find out whether the Worker still uses it, and for which partition. One class serves
+ * them all, so an object looks for the name that leads to its own id.
  */
-function objectOptions({ partitions }: Settings): QueueObjectOptions<Variables> {
-  if (partitions === undefined) return {};
-  const { list, brokers } = partitions;
+function objectOptions({ settings, host }: JobsParts<WorkersHost>): QueueObjectOptions<Variables> {
+  if (!("hosts" in host))
+    return {
+      adapt: (definition) =>
+        namespaceOf(settings) ? definition : withSchedulesWhileUsed(definition, [host]),
+    };
+  const { list, brokers } = settings.partitions as Partitions;
+  const withFunction = [...host.hosts].flatMap(([name, own]) =>
+    typeof brokers[name] === "function" ? own : [],
+  );
   const names = list.names.filter((name) => objectPrefix(brokers[name]) !== undefined);
   const idOf = (env: Variables, name: string, queue: string): unknown =>
     namespaceIn(env).idFromName(objectPrefix(brokers[name]) + queue);
@@ -59,8 +67,9 @@ function objectOptions({ partitions }: Settings): QueueObjectOptions<Variables> 
         ownId,
         definition.queues.map(({ handler }) => handler.queue.name),
       );
+      const own = definitionIn(list, name ?? "", { ...definition, log: definition.log ?? consoleLog });
       // An object that no partition names only finishes the jobs that it has.
-      return definitionIn(list, name ?? "", { ...definition, log: definition.log ?? consoleLog });
+      return name === undefined ? withSchedulesWhileUsed(own, withFunction) : own;
     },
     objectOf(target, env, ownId, source) {
       const name = partitionOf(env, ownId, [source]);
