@@ -7,6 +7,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { type EdgeBroker, edgeNats, edgeRedis } from "../edge/brokers.ts";
 import { appOf, bundle } from "../edge/bundle.ts";
+import { COLD_START, measureColdStart } from "../edge/cold_start.ts";
 import { Contender, type Sample, type Work } from "../edge/contender.ts";
 import { alternate } from "../support/alternate.ts";
 import { atMost, type Bench, type Context } from "../support/bench.ts";
@@ -28,8 +29,8 @@ interface Case extends Work {
 const REDIS: readonly Case[] = [
   { name: "Redis: cron with 1 job, new isolate", jobs: 1, isWarm: false, bar: 3 },
   {
-    name: "Redis template: cron with 1 job, new isolate",
-    entry: "template.js",
+    name: "Redis by hand: cron with 1 job, new isolate",
+    entry: "own_redis.js",
     jobs: 1,
     isWarm: false,
     bar: 3,
@@ -118,8 +119,9 @@ export const edge: Bench = {
         await runCase(context, one, broker, bare);
       }
     }
+    if (context.cases?.test(COLD_START) ?? true) await measureColdStart(context, roundsOf(context));
     context.note(
-      "The CPU time of the whole workerd process, on Linux. Nothing is subtracted, so start-up includes workerd's own. Each new isolate is a new process.",
+      "The CPU time of the whole workerd process unless a case says otherwise, on Linux. Nothing is subtracted, so start-up includes workerd's own. Each new isolate is a new process.",
     );
     context.note(
       `Medians of ${roundsOf(context)}. The free plan unless a case says otherwise, default options, empty handlers, and a console that prints nothing.`,

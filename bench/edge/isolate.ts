@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { basename, resolve } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import type { Readable } from "node:stream";
 import { sleep } from "../support/here.ts";
 
@@ -20,12 +20,17 @@ export interface IsolateOptions {
   readonly flags: readonly string[];
   readonly variables: Readonly<Record<string, string>>;
   readonly v8Flags?: readonly string[];
+  /** The class to bind as `EDDY_DRAINS`. Its objects are stored beside the bundle. */
+  readonly drains?: string | undefined;
 }
 
-function configOf({ script, flags, variables, v8Flags = [] }: IsolateOptions): string {
+function configOf({ script, flags, variables, v8Flags = [], drains }: IsolateOptions): string {
   const bindings = Object.entries(variables).map(
     ([name, text]) => `(name = "${name}", text = ${JSON.stringify(text)})`,
   );
+  if (drains) bindings.push(`(name = "EDDY_DRAINS", durableObjectNamespace = "${drains}")`);
+  const objects = `durableObjectStorage = (localDisk = "disk"),
+    durableObjectNamespaces = [(className = "${drains}", uniqueKey = "${drains}", enableSql = true)],`;
   return `using Workerd = import "/workerd/workerd.capnp";
     const config :Workerd.Config = (
       v8Flags = ${JSON.stringify(v8Flags)},
@@ -34,9 +39,15 @@ function configOf({ script, flags, variables, v8Flags = [] }: IsolateOptions): s
           modules = [(name = "main.js", esModule = embed "${basename(script)}")],
           compatibilityDate = "2026-04-01",
           compatibilityFlags = ${JSON.stringify(flags)},
+          ${drains ? objects : ""}
           bindings = [${bindings.join(", ")}])),
+        (name = "disk", disk = (path = ${JSON.stringify(dirname(script))}, writable = true)),
         (name = "internet", network = (allow = ["local"]))],
       sockets = [(name = "http", address = "127.0.0.1:0", http = (), service = "main")]);`;
+}
+
+function cpuNs(task: string): number {
+  return Number.parseInt(readFileSync(`${task}/schedstat`, "utf8"), 10);
 }
 
 export class Isolate implements AsyncDisposable {
@@ -61,8 +72,8 @@ export class Isolate implements AsyncDisposable {
   }
 
   /** Sends a request, and returns the JSON of its response. */
-  async call<T>(path: string): Promise<T> {
-    const response = await fetch(`http://127.0.0.1:${this.#port}${path}`);
+  async call<T>(path: string, init?: RequestInit): Promise<T> {
+    const response = await fetch(`http://127.0.0.1:${this.#port}${path}`, init);
     const text = await response.text();
     if (!response.ok) throw new Error(`${path} answered ${response.status}: ${text.slice(0, 500)}`);
     return JSON.parse(text) as T;
@@ -73,11 +84,15 @@ export class Isolate implements AsyncDisposable {
     const tasks = `/proc/${this.#process.pid}/task`;
     for (let before = -1; ; await sleep(IDLE_MS)) {
       let ns = 0;
-      for (const task of readdirSync(tasks))
-        ns += Number.parseInt(readFileSync(`${tasks}/${task}/schedstat`, "utf8"), 10);
+      for (const task of readdirSync(tasks)) ns += cpuNs(`${tasks}/${task}`);
       if (ns === before) return ns / 1e6;
       before = ns;
     }
+  }
+
+  /** Returns the CPU time of the thread that runs JavaScript, in milliseconds. A request waits for that one. */
+  mainThreadMs(): number {
+    return cpuNs(`/proc/${this.#process.pid}`) / 1e6;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

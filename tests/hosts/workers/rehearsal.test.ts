@@ -50,7 +50,7 @@ const watchful = await bundled(WATCHFUL, true);
 describe("the first enqueue and the first cron compile next to nothing of the core or the adapter", () => {
   test.each([
     ["eddy/app on Redis", "app.js", redis],
-    ["the template's Redis", "template.js", redis],
+    ["a Redis broker of its own", "own_redis.js", redis],
     ["eddy/app on NATS", "app.js", nats],
     ["a NATS broker of its own", "own_nats.js", nats],
   ])("with %s", async (_, entry, broker) => {

@@ -9,7 +9,7 @@ const TIMEOUT_MS = 240_000;
 
 /** The number of figures of each bench, so that a missing one is noticed. */
 const FIGURES: Readonly<Record<string, number>> = {
-  edge: 22,
+  edge: 25,
   rule: 6,
   requests: 36,
   cost: 52,

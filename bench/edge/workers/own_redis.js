@@ -1,5 +1,5 @@
 /**
- * A Worker that creates its broker as the template `workers-redis` does.
+ * A Worker that creates its Redis broker itself.
  *
  * @module
  */
