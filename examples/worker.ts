@@ -20,5 +20,5 @@ app.post("/emails", async (c) => {
 });
 app.all("*", (c) => dashboard(c.req.raw));
 
-export class EddyQueue extends jobs.QueueObject {} // On Workers, the default broker.
+export class EddyQueue extends jobs.QueueObject {} // On Workers, it runs the jobs.
 export default { fetch: app.fetch, scheduled: jobs.scheduled };

@@ -15,16 +15,15 @@ import definition, { type App, progress } from "./worker.ts";
 
 interface Env {
   readonly APP: App;
-  readonly UPSTASH_REDIS_REST_URL: string;
-  readonly UPSTASH_REDIS_REST_TOKEN: string;
+  readonly EDDY_BROKER: string;
+  readonly EDDY_BROKER_TOKEN: string;
   readonly EDDY_QUEUE: { get(id: unknown): ConsumerObjectStub } & MeteredNamespace;
 }
 
 export const Metered = metered(
   consumerObject<Env>({
     definition,
-    broker: (env) =>
-      new RedisBroker({ url: env.UPSTASH_REDIS_REST_URL, token: env.UPSTASH_REDIS_REST_TOKEN }),
+    broker: (env) => new RedisBroker({ url: env.EDDY_BROKER, token: env.EDDY_BROKER_TOKEN }),
   }),
 );
 

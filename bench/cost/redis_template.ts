@@ -29,11 +29,7 @@ class RedisMeter {
 
   deploy(APP: App, work: (app: Deployment) => Promise<void>): Promise<void> {
     const { url, token } = this.#redis.gateway;
-    return Deployment.run(
-      "workers-redis",
-      { APP, UPSTASH_REDIS_REST_URL: url, UPSTASH_REDIS_REST_TOKEN: token },
-      work,
-    );
+    return Deployment.run("workers-redis", { APP, EDDY_BROKER: url, EDDY_BROKER_TOKEN: token }, work);
   }
 
   /** Adds a figure: the commands of `work`, divided by `per`. */

@@ -1,6 +1,6 @@
 /**
  * A Cloudflare Worker with Postgres, which it reaches through Hyperdrive. `POST /v1/queues/emails/jobs`
- * enqueues jobs. A cron drains the queue every minute, and each enqueue starts a drain at once.
+ * enqueues jobs, which start at once.
  *
  * `wrangler.toml` in this folder explains how to run and deploy it.
  *
@@ -8,7 +8,8 @@
  */
 import postgres from "postgres";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { createDashboard, createJobs } from "../../runtimes/app/workers_mod.ts";
+// In your own project, import "eddy/app".
+import { createJobs } from "../../runtimes/app/workers.ts";
 import { emails } from "../emails.ts";
 
 /** The bindings in `wrangler.toml`. */
@@ -22,13 +23,7 @@ const broker = ({ HYPERDRIVE }: Env) =>
   new PostgresBroker({ client: postgres(HYPERDRIVE.connectionString), endsClient: true, listen: false });
 
 const jobs = createJobs({ queues: [emails], broker });
-const api = createDashboard(jobs);
 
-export default {
-  async fetch(request: Request): Promise<Response> {
-    const response = await api(request);
-    if (response.ok && new URL(request.url).pathname.endsWith("/jobs")) jobs.drainInBackground();
-    return response;
-  },
-  scheduled: jobs.scheduled,
-};
+/** Bound as `EDDY_DRAINS`, it runs the jobs. */
+export class EddyQueue extends jobs.QueueObject {}
+export default { fetch: jobs.dashboard(), scheduled: jobs.scheduled };

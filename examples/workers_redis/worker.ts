@@ -1,50 +1,16 @@
 /**
- * A Cloudflare Worker with Redis. `POST /v1/queues/emails/jobs` enqueues jobs. A cron drains the queue every
- * minute, and a Durable Object drains it as soon as there are jobs.
+ * A Cloudflare Worker with Redis. `POST /v1/queues/emails/jobs` enqueues jobs, which start at once.
  *
- * For the cron alone, remove the object and `consumer`.
- *
- * `wrangler.toml` in this folder explains how to run and deploy it.
+ * `wrangler.toml` in this folder names the server, and explains how to run and deploy the Worker.
  *
  * @module
  */
-import { RedisBroker } from "../../adapters/redis/mod.ts";
-import { createDashboard, createJobs } from "../../runtimes/app/workers_mod.ts";
-import {
-  type ConsumerObjectStub,
-  consumerObject,
-  type InvocationContext,
-  type ObjectNamespace,
-} from "../../runtimes/workers/mod.ts";
+// In your own project, import "eddy/app".
+import { createJobs } from "../../runtimes/app/workers.ts";
 import { emails } from "../emails.ts";
 
-/** The bindings in `wrangler.toml`. */
-export interface Env {
-  /** The URL of Redis over HTTP. */
-  readonly EDDY_BROKER: string;
-  readonly EDDY_BROKER_TOKEN: string;
-  readonly EDDY_TOKEN: string;
-  readonly EDDY_CONSUMER: ObjectNamespace;
-}
+const jobs = createJobs({ queues: [emails] });
 
-const broker = (env: Env) => new RedisBroker({ url: env.EDDY_BROKER, token: env.EDDY_BROKER_TOKEN });
-
-const jobs = createJobs({ queues: [emails], broker });
-const api = createDashboard(jobs);
-
-/** Drains whenever there are jobs. */
-export class EddyConsumer extends consumerObject<Env>({ definition: jobs.worker, broker, plan: "free" }) {}
-
-const consumer = ({ EDDY_CONSUMER }: Env) =>
-  EDDY_CONSUMER.get(EDDY_CONSUMER.idFromName("consumer")) as ConsumerObjectStub;
-
-export default {
-  async fetch(request: Request, env: Env, ctx: InvocationContext): Promise<Response> {
-    const response = await api(request);
-    if (response.ok && request.method === "POST") ctx.waitUntil(consumer(env).poke());
-    return response;
-  },
-  async scheduled(_event: unknown, env: Env): Promise<void> {
-    await Promise.all([consumer(env).poke(), jobs.scheduled()]);
-  },
-};
+/** Bound as `EDDY_DRAINS`, it runs the jobs. */
+export class EddyQueue extends jobs.QueueObject {}
+export default { fetch: jobs.dashboard(), scheduled: jobs.scheduled };

@@ -1,5 +1,7 @@
-import { createDashboard } from "eddy/workers";
 import { jobs } from "./worker.ts";
 
-/** Takes jobs by HTTP: `POST /v1/queues/greetings/jobs`. Runs them by cron, every minute. */
-export default { fetch: createDashboard(jobs), scheduled: jobs.scheduled };
+/** Bound as `EDDY_DRAINS`, it runs the jobs as soon as they are due. */
+export class EddyQueue extends jobs.QueueObject {}
+
+/** Takes jobs by HTTP: `POST /v1/queues/greetings/jobs`. The cron finds those of other programs. */
+export default { fetch: jobs.dashboard(), scheduled: jobs.scheduled };

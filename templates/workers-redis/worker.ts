@@ -1,5 +1,4 @@
-import { RedisBroker } from "eddy/adapters/redis";
-import { createJobs, queue } from "eddy/workers";
+import { createJobs, queue } from "eddy/app";
 
 export const greetings = queue<{ name: string }>("greetings").handle(
   (job) => {
@@ -8,9 +7,5 @@ export const greetings = queue<{ name: string }>("greetings").handle(
   { maxAttempts: 5 },
 );
 
-export const jobs = createJobs({
-  queues: [greetings],
-  broker: (env: Env) =>
-    new RedisBroker({ url: env.UPSTASH_REDIS_REST_URL, token: env.UPSTASH_REDIS_REST_TOKEN }),
-  plan: "free",
-});
+// EDDY_BROKER chooses the broker.
+export const jobs = createJobs({ queues: [greetings], plan: "free" });

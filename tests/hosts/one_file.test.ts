@@ -16,7 +16,6 @@ setDefaultTimeout(240_000);
 
 const ROOT = resolve(import.meta.dir, "../..");
 const FILE = join(import.meta.dir, "one_file_worker.ts");
-const CONSUMER = join(import.meta.dir, "one_file_consumer.ts");
 const CLOCK = join(import.meta.dir, "one_file_clock.ts");
 const TOKEN = "test-token";
 const CLAIMS = [1, 1, 2, 2, 4, 4, 8, 8, 16];
@@ -86,9 +85,9 @@ function eddyOnWorkers({ EDDY_BROKER }: Env): BunPlugin {
   };
 }
 
-/** The worker is a consumer object. Both it and the cron have the limits of the free plan. */
+/** The worker is the object of `EDDY_DRAINS`. Both it and the cron have the limits of the free plan. */
 const inWorkerd: StartHost = async (mode, env, stack) => {
-  const module = JSON.stringify(mode === "worker" ? CONSUMER : FILE);
+  const module = JSON.stringify(FILE);
   // The bundler would drop a static import that has only side effects.
   const entry = `await import(${JSON.stringify(CLOCK)}); export * from ${module}; export { default } from ${module};`;
   const folder = stack.use(await scratch({ "entry.ts": entry }));
@@ -96,7 +95,7 @@ const inWorkerd: StartHost = async (mode, env, stack) => {
   const workerd = await Workerd.start({
     entry: folder.file("entry.ts"),
     bindings: env,
-    objects: mode === "worker" ? { EDDY_CONSUMER: "EddyConsumer" } : {},
+    objects: mode === "worker" ? { EDDY_DRAINS: "EddyQueue" } : {},
     plugins: [eddyOnWorkers(env)],
     flags: ["nodejs_compat"],
     rules: { requests: 50, connections: 6, frozenClock: true },

@@ -37,4 +37,5 @@ app.post("/chores", async (c) => {
   return c.body(null, 202);
 });
 
+export class EddyQueue extends jobs.QueueObject {}
 export default { fetch: app.fetch, scheduled: jobs.scheduled };

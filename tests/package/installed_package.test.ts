@@ -241,7 +241,7 @@ for (const [template, commands] of Object.entries(COMMANDS)) {
       const { url, token } = redis.gateway;
       await writeFile(
         join(project, ".dev.vars"),
-        `EDDY_TOKEN=dev\nUPSTASH_REDIS_REST_URL=${url}\nUPSTASH_REDIS_REST_TOKEN=${token}\n`,
+        `EDDY_TOKEN=dev\nEDDY_BROKER=${url}\nEDDY_BROKER_TOKEN=${token}\n`,
       );
     }
     for (const command of commands) await succeeds(command, project);

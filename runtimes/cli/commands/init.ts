@@ -22,6 +22,7 @@ const FIRST_JOB = {
   deno: "npm install && deno task hello",
   workers: "npm install && npm run hello",
   "workers-redis": "npm install && npm run hello",
+  "workers-nats": "npm install && npm run hello",
   "workers-chat": "npm install && npm run dev",
 } as const;
 
@@ -88,7 +89,9 @@ export default defineCommand({
     // Tools that prune `node_modules` delete the manual.
     const agents = existsSync(join(docs, "README.md")) ? agentsFile(docs) : undefined;
     const file = await packInto(folder);
-    await cp(join(PACKAGE_ROOT, "templates", template), await realpath(folder), { recursive: true });
+    const source = template === "workers-nats" ? "workers-redis" : template;
+    await cp(join(PACKAGE_ROOT, "templates", source), await realpath(folder), { recursive: true });
+    if (template === "workers-nats") await switchToNats(folder);
     if (former !== undefined) await mergeInto(manifest, former);
     await writeFile(join(folder, ".gitignore"), GITIGNORE);
     if (agents === undefined) io.err("Wrote no AGENTS.md, because this copy of Eddy has no manual");
@@ -99,13 +102,26 @@ export default defineCommand({
     }
     await installFrom(file, manifest);
     io.out(`The project has its own copy of Eddy: ${file}`);
-    if (template === "workers-redis")
-      io.out(`Set the address and token of your Redis in ${printable(join(folder, ".dev.vars"))}.`);
+    if (source === "workers-redis")
+      io.out(`Set the address and token of your broker in ${printable(join(folder, ".dev.vars"))}.`);
     const enter = folder === "." ? "" : `cd ${shellWord(folder)} && `;
     io.out(`Run your first job:\n\n  ${printable(enter)}${FIRST_JOB[template]}\n`);
     return 0;
   },
 });
+
+/** Turns a copy of `workers-redis` into a project for NATS. Its code names no broker, so it stays. */
+async function switchToNats(folder: string): Promise<void> {
+  const name = "eddy-on-workers-nats";
+  const changes = {
+    "package.json": { name, dependencies: { "nats.ws": "^1.30.3" } },
+    "wrangler.jsonc": { name, alias: { "eddy/app": "eddy/workers/nats" } },
+  };
+  for (const [file, changed] of Object.entries(changes)) {
+    const settings = JSON.parse(await readFile(join(folder, file), "utf8"));
+    await writeFile(join(folder, file), `${JSON.stringify({ ...settings, ...changed }, null, 2)}\n`);
+  }
+}
 
 async function readManifest(path: string): Promise<Manifest> {
   const manifest: unknown = await new Response(await readFile(path, "utf8")).json().catch(() => null);

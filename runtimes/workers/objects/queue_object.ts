@@ -13,7 +13,7 @@
  *   the object interrupts the jobs next to it, which run again at once in its next instance.
  *
  * If handlers compute a lot, leave out `definition` here and drain from outside over a `DurableObjectBroker`:
- * in a cron, with `POST /v1/drain`, or in a consumer object.
+ * in a cron, or with `POST /v1/drain`.
  *
  * @module
  */

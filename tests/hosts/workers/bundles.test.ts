@@ -137,9 +137,20 @@ const BY_URL = [...REDIS, "runtimes/brokers"];
 
 const EXAMPLES: readonly Expected[] = [
   {
-    name: "a Worker with Redis, its HTTP app and a consumer",
+    name: "a Worker with Redis",
     config: () => "examples/workers_redis/wrangler.toml",
-    rooms: [...CORE, ...HTTP, ...REDIS, ...OF_EXAMPLES, "examples/workers_redis"],
+    rooms: [...CORE, ...HTTP, ...BY_URL, ...OF_EXAMPLES, "examples/workers_redis"],
+  },
+  {
+    name: "a Worker with Redis on eddy/workers",
+    config: () => variant("redis", (source) => `${source}export { RedisBroker } from "eddy/adapters/redis";`),
+    rooms: [
+      ...CORE,
+      ...HTTP,
+      ...REDIS,
+      ...OF_EXAMPLES.filter((room) => room !== "examples"),
+      "templates/workers",
+    ],
   },
   {
     name: "a Worker with Redis that serves no HTTP",
@@ -164,7 +175,15 @@ const EXAMPLES: readonly Expected[] = [
   {
     name: "a Worker with Postgres",
     config: () => "examples/workers_postgres/wrangler.toml",
-    rooms: [...CORE, ...HTTP, "adapters/postgres", "postgres", ...OF_EXAMPLES, "examples/workers_postgres"],
+    rooms: [
+      ...CORE,
+      ...HTTP,
+      ...BY_URL,
+      "adapters/postgres",
+      "postgres",
+      ...OF_EXAMPLES,
+      "examples/workers_postgres",
+    ],
   },
 ];
 
@@ -209,8 +228,7 @@ const TEMPLATES: readonly Expected[] = [
   {
     name: "the template workers-redis",
     config: () => "templates/workers-redis/wrangler.jsonc",
-    // The client of Durable Objects names the capabilities of SQLite.
-    rooms: [...ON_JOBS, ...DASHBOARD, ...REDIS, "adapters/sqlite", "templates/workers-redis"],
+    rooms: [...ON_JOBS, ...DASHBOARD, ...BY_URL, "adapters/sqlite", "templates/workers-redis"],
   },
   {
     name: "the template workers-chat",

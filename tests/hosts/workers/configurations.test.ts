@@ -27,6 +27,19 @@ test("the repository's configuration deploys the commands' example, with no addr
   expect([main, vars]).toEqual([join(ROOT, "examples/worker.ts"), undefined]);
 });
 
+test.each([".", "examples/workers_redis", "examples/workers_nats", "examples/workers_postgres"])(
+  "the Worker in %s has an object that drains, and a cron",
+  (folder) => {
+    expect(configurationOf(`${folder}/wrangler.toml`)).toMatchObject({
+      durable_objects: {
+        bindings: expect.arrayContaining([{ name: "EDDY_DRAINS", class_name: "EddyQueue" }]),
+      },
+      migrations: [{ new_sqlite_classes: ["EddyQueue"] }],
+      triggers: { crons: ["* * * * *"] },
+    });
+  },
+);
+
 test("git ignores secrets and wrangler's own files, and the package holds none", () => {
   const ignored = readFileSync(join(ROOT, ".gitignore"), "utf8").split("\n");
   expect(ignored).toContain(".dev.vars*");

@@ -10,7 +10,7 @@ import { type PostgresServer, startPostgres } from "../../support/postgres_serve
 import { Workerd } from "../../support/workerd.ts";
 import { enqueueMails, HEADERS, MAIL, ROOT, TOKEN, untilEmpty } from "./example_mails.ts";
 
-/** The tests for an example with a cron, and a consumer or a background drain, for any broker. */
+/** The tests for a Worker with a cron and an object that drains, for any broker. */
 function worksOffMails(running: () => Workerd): void {
   test("enqueues jobs by HTTP, and runs them without a cron", async () => {
     await enqueueMails(running(), 30);
@@ -33,20 +33,23 @@ function worksOffMails(running: () => Workerd): void {
   });
 }
 
-describe("a Worker with a cron and Redis", () => {
+describe.each([
+  ["examples/workers_redis/worker.ts", { EDDY_DRAINS: "EddyQueue" }],
+  ["tests/upgrades/older/workers_redis.ts", { EDDY_CONSUMER: "EddyConsumer" }],
+])("%s", (entry, objects) => {
   let redis: RedisOverHttp;
   let workerd: Workerd;
 
   beforeAll(async () => {
     redis = await startRedisOverHttp();
     workerd = await Workerd.start({
-      entry: join(ROOT, "examples/workers_redis/worker.ts"),
+      entry: join(ROOT, entry),
       bindings: {
         EDDY_BROKER: redis.gateway.url,
         EDDY_BROKER_TOKEN: redis.gateway.token,
         EDDY_TOKEN: TOKEN,
       },
-      objects: { EDDY_CONSUMER: "EddyConsumer" },
+      objects,
       rules: { requests: 50, connections: 6, frozenClock: true },
     });
   });
@@ -71,7 +74,7 @@ describe("a Worker with a cron and Redis", () => {
 });
 
 describe.each([
-  ["examples/workers_nats/worker.ts", {}],
+  ["examples/workers_nats/worker.ts", { EDDY_DRAINS: "EddyQueue" }],
   ["tests/upgrades/older/workers_nats.ts", { EDDY_CONSUMER: "EddyConsumer" }],
 ])("%s", (entry, objects) => {
   let nats: NatsServer;
@@ -96,7 +99,7 @@ describe.each([
 });
 
 describe.each([
-  ["examples/workers_postgres/worker.ts", {}],
+  ["examples/workers_postgres/worker.ts", { EDDY_DRAINS: "EddyQueue" }],
   ["tests/upgrades/older/workers_postgres.ts", { EDDY_CONSUMER: "EddyConsumer" }],
 ])("%s", (entry, objects) => {
   let postgres: PostgresServer;

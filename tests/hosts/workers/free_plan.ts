@@ -11,7 +11,7 @@ const ROOT = resolve(import.meta.dir, "../../..");
 const headers = { authorization: "Bearer test" };
 
 export interface TemplateOptions {
-  /** Chooses the template `workers-redis`. Default: the template `workers`. */
+  /** Chooses the template `workers-redis`, with a plain cron. Default: the template `workers`. */
   redis?: { url: string; token: string };
   /** Adds a consumer object to it. */
   consumer?: boolean;
@@ -25,9 +25,10 @@ export interface TemplateOptions {
 
 /** `createJobs` has no consumer object, so this replaces the template's entry points. */
 function withConsumer(source: string) {
-  return `import { consumerObject, createWorkersHandler } from "eddy/runtimes/workers";
+  return `import { RedisBroker } from "eddy/adapters/redis";
+import { consumerObject, createWorkersHandler } from "eddy/runtimes/workers";
 ${source.replace(/export default .*/, "")}
-const broker = jobs.brokerOption();
+const broker = (env) => new RedisBroker({ url: env.EDDY_BROKER, token: env.EDDY_BROKER_TOKEN });
 export class Consumer extends consumerObject({ definition: worker, broker }) {}
 export default createWorkersHandler({
   definition: worker,
@@ -81,6 +82,7 @@ export async function startTemplate({
     entry,
     (!redis ? withCountedBindings(source) : consumer ? withConsumer(source) : source)
       .replaceAll('"eddy/workers"', JSON.stringify(join(ROOT, "runtimes/app/workers_mod.ts")))
+      .replaceAll('"eddy/app"', JSON.stringify(join(ROOT, "runtimes/app/workers.ts")))
       .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts"))),
   );
   const workerd = await Workerd.start({
@@ -94,7 +96,7 @@ export async function startTemplate({
       API: api.url.origin,
       QUEUES: `${queues}`,
       OPTIONS: JSON.stringify(options),
-      ...(redis && { UPSTASH_REDIS_REST_URL: redis.url, UPSTASH_REDIS_REST_TOKEN: redis.token }),
+      ...(redis && { EDDY_BROKER: redis.url, EDDY_BROKER_TOKEN: redis.token }),
     },
   });
   const get = <T>(path: string) => workerd.json<T>(path, { headers });
