@@ -23,6 +23,9 @@ function worksOffMails(running: () => Workerd): void {
     const { findings } = await running().json<DoctorReport>("/v1/doctor", init);
     expect(findings.filter(({ status }) => status === "failed")).toEqual([]);
     expect(checksWith("ok", findings)).toContainValues(["round-trip", "clean-up"]);
+    // That check sends requests until one is refused.
+    for (const { kind, refused } of await running().records())
+      expect(refused).toBe(kind === "eddyCheckRenewal" ? 1 : 0);
   });
 
   test("its cron runs next to the consumer", async () => {
