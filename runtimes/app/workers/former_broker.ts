@@ -15,7 +15,7 @@ const SKIP_REASON =
 
 /**
  * Returns the worker for an object that only these hosts could still use. If none does, the object removes
- * its declared schedules. It has the only copy of those that were set at run time, so it keeps and skips them.
+ * its declared schedules. It has the only copy of those set at run time, so it keeps and skips them.
  */
 export function withSchedulesWhileUsed(
   definition: WorkerDefinition,
