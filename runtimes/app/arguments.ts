@@ -10,9 +10,16 @@ import { EncodedBody } from "../../src/job/enqueue/new_jobs.ts";
 /** Returns a changed job, or the changed options of one. */
 export type ChangeJob = <Job>(job: Job, queue: QueueRef) => Job;
 
-/** A copy of any other object would lack what it inherits. */
+/** True if an object inherits nothing but methods, so that a copy lacks none of its data. */
 export function isPlain(value: unknown): value is Record<string, unknown> {
-  return Object.getPrototypeOf(value ?? 0) === Object.prototype;
+  let parent: object | null = Object.getPrototypeOf(value ?? 0);
+  if (parent === Object.prototype) return true;
+  if (Object.prototype.toString.call(value) !== "[object Object]") return false;
+  for (; parent !== null && parent !== Object.prototype; parent = Object.getPrototypeOf(parent)) {
+    const members = Object.values(Object.getOwnPropertyDescriptors(parent));
+    if (members.some((member) => typeof member.value !== "function")) return false;
+  }
+  return true;
 }
 
 /** Copies options, with their lists, times and objects, such as `tags`, `delay` and `headers`. */

@@ -41,6 +41,17 @@ describe("a call takes its arguments as they are:", () => {
     expect(await jobs.counts(mails)).toMatchObject({ ready: 0 });
   });
 
+  test("jobs that are instances of a class", async () => {
+    class Mail {
+      constructor(id, body) {
+        Object.assign(this, { id, body });
+      }
+    }
+    const jobs = create({ queues: [mails] });
+    await withOneObject("to", (id, body) => jobs.enqueueMany(mails, [new Mail(id, body)]));
+    for (const id of IDS) expect((await jobs.find(mails, id)).body).toBe(`{"to":"${id}"}`);
+  });
+
   test("a delay's date", async () => {
     const jobs = create({ queues: [mails] });
     const delay = new Date(Date.now() + 3_600_000);
