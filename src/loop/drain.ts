@@ -90,7 +90,8 @@ class Drain {
     if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.requests.hitLimit(true);
     if (event.retryInMs === undefined) return;
     this.#budget.noteError();
-    if (this.#outage.failed(event.error, this.#platform.now())) this.failure ??= event.error;
+    if (this.#outage.failed(event.error, this.#platform.now()) && !this.#budget.outlastsOutages)
+      this.failure ??= event.error;
   };
 
   /** Lets the drain last until this time, if that is later than its end. */

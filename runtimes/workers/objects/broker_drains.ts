@@ -155,7 +155,7 @@ export class BrokerDrains {
       maxRequests: this.events.forHandlers,
       ...checkedBudget(this.#options.budget),
     };
-    // Each job gets the time of a whole drain, however long this one has run.
+    // The drain's time counts from the start of its oldest running job, so a busy drain need not end.
     const deadlines = new Map<string, number>();
     const deadline = (): number => platform.now() + platform.limits.wallMs;
     const definition = withListener(this.#once.of(this.#options.definition()), (event) => {

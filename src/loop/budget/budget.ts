@@ -117,6 +117,11 @@ export class DrainBudget implements Budget<QueueState> {
     return this.requests.isRemote;
   }
 
+  /** True if the drain must not give up on its broker: no other would start until its handlers have ended. */
+  get outlastsOutages(): boolean {
+    return this.requests.renewed?.isShared === true && this.queues.some(({ calls }) => calls.size > 0);
+  }
+
   /** True if the broker keeps memos. They travel with `exchange`. */
   get hasMemo(): boolean {
     return supports(this.#broker, "memo") && supports(this.#broker, "exchange");
@@ -344,7 +349,7 @@ export class DrainBudget implements Budget<QueueState> {
     if (this.#claims === 1 && this.#isFirstDrain) this.time.firstClaimed();
     const costs = this.costsOf(queue);
     if (deliveries.length === 0) this.whole.release(queue);
-    if (!this.isRemote || this.#platform.requestMeter === undefined) return;
+    if (!this.isRemote || this.requests.renewed || this.#platform.requestMeter === undefined) return;
     // A drain that the platform cut off could store nothing. Its jobs are the only sign of that.
     for (const { suspect, attempt } of deliveries)
       if (suspect) costs.assumeHidden(Math.max(attempt, 2 * (costs.earlier?.hiddenPerJob ?? 0)));

@@ -49,9 +49,14 @@ export class RenewedLimits {
     this.#maxRequests = maxRequests;
   }
 
+  /** True if the broker needs the renewals too. Without them, running jobs would lose their leases. */
+  get isShared(): boolean {
+    return this.#host.shared !== undefined;
+  }
+
   /** False if the drain has to end like any other. */
   get goesOn(): boolean {
-    return this.#refusals <= MAX_REFUSALS;
+    return this.isShared || this.#refusals <= MAX_REFUSALS;
   }
 
   /** Call with a handler's request, and with 0 when a job has ended. */

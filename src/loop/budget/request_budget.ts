@@ -343,7 +343,7 @@ export class RequestBudget {
    * @param isToBroker True if it was the broker's. No more are sent then.
    */
   hitLimit(isToBroker = false): void {
-    this.#isBrokerCutOff ||= isToBroker;
+    this.#isBrokerCutOff ||= isToBroker && !this.renewed?.isShared;
     if (this.isAtLimit) return;
     this.renewed?.refused();
     if (!this.renewed?.goesOn) this.renewed = undefined;

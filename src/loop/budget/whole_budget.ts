@@ -97,7 +97,8 @@ export class WholeBudget {
     const hadWhole = isTime
       ? hadHalf && wasEarly && (isSingle || !hasMemo)
       : wasAlone && !hadOptionalRequests;
-    const isLong = hadHalf || (isTime ? wasEarly : hadOptionalRequests);
+    // A drain that outlasts every refusal has no better chance to offer.
+    const isLong = hadHalf || (isTime ? wasEarly : hadOptionalRequests || requests.renewed?.isShared);
     const longCalls = isLong ? interrupted.countLongCall() : 0;
     if ((hadWhole && !this.hadErrors) || longCalls > FREE_LONG_CALLS)
       return doesNotFit(isTime ? maxMs : requests.limit, lacked) + cure;

@@ -59,9 +59,11 @@ export class OpeningRetries {
     budget.noteError();
     const since = platform.now();
     let error = firstError;
-    for (let lastedMs = 0; lastedMs < OUTAGE_MS && this.#mayPass(error); lastedMs = platform.now() - since) {
+    for (let lastedMs = 0; this.#mayPass(error); lastedMs = platform.now() - since) {
+      const leftMs = budget.outlastsOutages ? OUTAGE_MS : OUTAGE_MS - lastedMs;
+      if (leftMs <= 0) break;
       const jitteredMs = Math.max(FIRST_PAUSE_MS, lastedMs) * (0.5 + platform.random());
-      const pauseMs = Math.ceil(Math.min(jitteredMs, OUTAGE_MS - lastedMs));
+      const pauseMs = Math.ceil(Math.min(jitteredMs, leftMs));
       if (platform.now() + pauseMs >= time.workEndsAt) break;
       await sleep(platform, pauseMs, signal, (end) => (this.#endPause = end));
       const needed = leastRequests(broker.requests > 0) + requests.keptForLeases() + requests.promised;

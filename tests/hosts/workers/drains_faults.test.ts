@@ -3,6 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { commandsOf } from "../../../bench/support/redis_cost.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { OUTAGE_MS } from "../../../src/loop/outage.ts";
 import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { BROKERS, deploy, TOKEN } from "./drains_app.ts";
@@ -110,6 +111,40 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     const records = await app.workerd.records();
     expect([app.repeated(), records.filter(({ refused }) => refused > 0)]).toEqual([[], []]);
     expect(records.length).toBeLessThan(3 * names.length);
+  });
+
+  test("after an outage, jobs start again beside a long one", async () => {
+    await using broker = await BROKERS[kind]();
+    await using app = await deploy(broker, { vars: { HANDLER: '{"lease":"5m"}' } });
+    await run(app, "first").then(() => emptied(app));
+    const end = app.hold("long");
+    await run(app, "long");
+    await (broker.server.shutDown?.() ?? broker.server.kill());
+    await app.workerd.scheduled();
+    // A cron's drain gives up by then.
+    await Promise.all([
+      Bun.sleep(OUTAGE_MS * 2),
+      until("it has failed often", () => app.effects.get("error.store") > 6),
+    ]);
+    await broker.server.restart();
+    await run(app, "after", { next: { name: "other" } });
+    await app.saw("other");
+    end();
+    expect(app.repeated()).toEqual([]);
+  }, 180_000);
+
+  test("a job whose unseen requests never fit fails, and harms no other", async () => {
+    await using broker = await BROKERS[kind]();
+    await using app = await deploy(broker, { vars: { HANDLER: '{"maxAttempts":1}' } });
+    const end = app.hold("long");
+    await run(app, "long");
+    await app.call("enqueue", "others", { name: "huge", hidden: 1_000 });
+    await until("it has failed", async () => (await app.call("counts", "others")).failed === 1);
+    await run(app, "after");
+    end();
+    await emptied(app);
+    expect(app.repeated().filter(([name]) => !name.startsWith("huge"))).toEqual([]);
+    expect(await app.call("counts", "mails")).toMatchObject({ failed: 0 });
   });
 
   test("more queues than an event has requests are all opened", async () => {
