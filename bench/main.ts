@@ -4,10 +4,10 @@
  * @module
  */
 import { cpus } from "node:os";
+import { installPackages } from "../tools/install.ts";
 import { BENCHES } from "./benches/all.ts";
 import type { Bench, Context, EdgeChoice, Size } from "./support/bench.ts";
 import { help, readCommandLine } from "./support/options.ts";
-import { installPeers } from "./support/peers.ts";
 import { jsonLine, TABLE_HEAD, tableLine } from "./support/table.ts";
 
 /** A median needs three. */
@@ -60,7 +60,7 @@ if (line.kind === "wrong") {
   process.exit(2);
 }
 try {
-  await installPeers((text) => aside(text));
+  installPackages("bench");
   aside(
     `Bun ${Bun.version}, ${cpus().length} cores, ${cpus()[0]?.model ?? "unknown processor"}; medians of ${ROUNDS[line.size]}` +
       (line.size === "tiny" ? ". A tiny run's figures mean nothing" : ""),

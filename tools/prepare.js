@@ -1,20 +1,11 @@
 /**
- * Builds `dist` for `npm ci`, `npm pack` and installs from git. In a clone, it first installs the test tools.
+ * Builds `dist` for `npm ci`, `npm pack` and installs from git.
  * This is JavaScript, because Node runs no TypeScript inside `node_modules`.
  *
  * @module
  */
 import { execFileSync, execSync } from "node:child_process";
-import {
-  cpSync,
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join, sep } from "node:path";
 import process from "node:process";
@@ -45,10 +36,7 @@ function buildInCopy() {
     const devDependencies = Object.fromEntries(
       BUILD_TOOLS.map((name) => [name, manifest.devDependencies[name]]),
     );
-    writeFileSync(
-      join(cwd, "package.json"),
-      JSON.stringify({ ...manifest, devDependencies, workspaces: [] }),
-    );
+    writeFileSync(join(cwd, "package.json"), JSON.stringify({ ...manifest, devDependencies }));
     bun("install", "--ignore-scripts");
     bun("--bun", "run", "build");
     cpSync(join(cwd, "dist"), "dist", { recursive: true });
@@ -57,23 +45,7 @@ function buildInCopy() {
   }
 }
 
-/** True during a person's own `npm ci` or `npm install` in this folder. */
-function needsTestTools() {
-  const { npm_command, npm_config_local_prefix, npm_config_user_agent } = process.env;
-  if (npm_command !== "ci" && npm_command !== "install") return false;
-  // Package managers run `npm install` in a git dependency too. Others than npm pass on their own name.
-  if (isInNpmCache || !npm_config_user_agent?.startsWith("npm/")) return false;
-  return realpathSync(npm_config_local_prefix) === process.cwd();
-}
-
-/** Installs the workspace that `.npmrc` leaves out. npm then runs this script again, which builds. */
-function installTestTools() {
-  const env = { ...process.env, INSTALLING_TEST_TOOLS: "1" };
-  execSync("npm install --workspaces --include-workspace-root --no-save", { env, stdio: "inherit" });
-}
-
 if (isInNpmCache && existsSync("dist")) process.exit();
 if (folders.includes("node_modules") && !existsSync("node_modules/typescript")) buildInCopy();
-else if (needsTestTools() && !process.env.INSTALLING_TEST_TOOLS) installTestTools();
-// Bun stands in for Node, because a current Node is among the test tools.
+// Bun stands in for Node, as it must in the copy above.
 else execSync("bun --bun --silent run build", { stdio: "inherit" });

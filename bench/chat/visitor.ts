@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { Chat } from "@ai-sdk/react";
+
 import { JobStream } from "../../src/http/clients/stream.ts";
 import { createChat } from "../../src/integrations/ai/client.ts";
+import { Chat } from "../../tests/surfaces/ai/page.ts";
 
 /** A run needs this long to suspend after its page has the answer, and a drain to end, in milliseconds. */
 const SETTLES_MS = 1_500;

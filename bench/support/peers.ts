@@ -1,5 +1,5 @@
 /**
- * Installs the other queues in a folder of their own, so that they do not become dependencies of Eddy.
+ * Names the other queues. They are in `bench/package.json`, so that they are no dependencies of Eddy.
  *
  * @module
  */
@@ -23,30 +23,6 @@ function wanted(): Readonly<Record<string, string>> {
 function installed(name: string): string | undefined {
   const path = join(FOLDER, "node_modules", name, "package.json");
   return existsSync(path) ? (readJson(path) as { version: string }).version : undefined;
-}
-
-/**
- * Installs the peers from the lockfile if they are missing or outdated.
- *
- * @throws {Error} when npm cannot install them.
- */
-export async function installPeers(progress: (text: string) => void): Promise<void> {
-  if (Object.entries(wanted()).every(([name, version]) => installed(name) === version)) return;
-  progress("installing the peers");
-  const npm = Bun.spawn(
-    ["npm", "ci", "--no-legacy-peer-deps", "--no-fund", "--no-audit", "--loglevel", "error"],
-    {
-      cwd: FOLDER,
-      stdin: "ignore",
-      stdout: "ignore",
-      stderr: "pipe",
-    },
-  );
-  const [code, errors] = await Promise.all([npm.exited, new Response(npm.stderr).text()]);
-  if (code !== 0)
-    throw new Error(
-      `Could not install the peers: npm ci in bench/ exited with ${code}. ${errors.slice(-500)}`,
-    );
 }
 
 /** Returns a peer's name for a table: `BullMQ 6.7.0`. */

@@ -10,7 +10,7 @@ const ROOT = resolve(import.meta.dir, "../..");
 const EXPECTS_ERROR = /^ *\/\/ @ts-expect-error/m;
 
 test("the tests of types compile", async () => {
-  const files = globSync("tests/**/*.test.ts", { cwd: ROOT }).filter(
+  const files = globSync("tests/**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules"] }).filter(
     (file) =>
       /^tests\/core\/.+\/\w*types\.test/.test(file) ||
       EXPECTS_ERROR.test(readFileSync(join(ROOT, file), "utf8")),

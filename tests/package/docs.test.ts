@@ -5,11 +5,12 @@
  * Each page gets a folder of its own, like a reader's project, with the programs of the page.
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { chmod, mkdir, mkdtemp, readdir, rm, symlink } from "node:fs/promises";
+import { chmod, mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { copyCheckout } from "../support/checkout_copy.ts";
+import { linkPackages } from "../support/linked_packages.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
 import {
@@ -46,10 +47,7 @@ let scratch: string;
 beforeAll(async () => {
   scratch = await mkdtemp(join(tmpdir(), "eddy-docs-"));
   const modules = join(scratch, "node_modules");
-  await mkdir(join(modules, ".bin"), { recursive: true });
-  for (const name of await readdir(join(ROOT, "node_modules"))) {
-    if (!name.startsWith(".")) await symlink(join(ROOT, "node_modules", name), join(modules, name));
-  }
+  linkPackages(scratch);
   await symlink(ROOT, join(modules, "eddy"));
   // As npm does for a package's commands.
   const main = join(ROOT, "dist/runtimes/main.js");

@@ -138,14 +138,13 @@ describe("imports", () => {
   });
 
   test("of packages match the dependencies", () => {
-    const manifest = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
-    const declared = new Set([
-      ...Object.keys(manifest.dependencies),
-      ...Object.keys(manifest.devDependencies),
-      ...Object.keys(
-        JSON.parse(readFileSync(join(ROOT, "tests/support/tools/package.json"), "utf8")).devDependencies,
-      ),
-    ]);
+    const manifestOf = (folder) => JSON.parse(readFileSync(join(ROOT, folder, "package.json"), "utf8"));
+    const manifest = manifestOf("");
+    const declared = ["", "tests/", "examples/shop/"].map((folder) => {
+      const { dependencies, devDependencies } = manifestOf(folder);
+      return { folder, names: { ...dependencies, ...devDependencies } };
+    });
+    const undeclared: string[] = [];
     const used = new Set<string>();
     for (const source of sources) {
       for (const one of source.imports) {
@@ -156,15 +155,13 @@ describe("imports", () => {
           /^eddy(\/|$)/.test(one)
         )
           continue;
-        used.add(
-          one
-            .split("/")
-            .slice(0, one.startsWith("@") ? 2 : 1)
-            .join("/"),
-        );
+        const name = one.split("/", one.startsWith("@") ? 2 : 1).join("/");
+        used.add(name);
+        if (!declared.some(({ folder, names }) => source.path.startsWith(folder) && name in names))
+          undeclared.push(`${source.path} imports ${name}`);
       }
     }
-    expect([...used].filter((one) => !declared.has(one))).toEqual([]);
+    expect(undeclared).toEqual([]);
     expect(Object.keys(manifest.dependencies).filter((one: string) => !used.has(one))).toEqual([]);
   });
 });

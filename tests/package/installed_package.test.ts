@@ -361,8 +361,8 @@ test("a package that only some users need is missing: the message says how to in
 });
 
 test("publint and attw find nothing wrong with the package", async () => {
-  await succeeds("publint --strict eddy-*.tgz", folder);
-  await succeeds("attw --profile esm-only eddy-*.tgz", folder);
+  await succeeds(`'${ROOT}/tests/node_modules/.bin/publint' --strict eddy-*.tgz`, folder);
+  await succeeds(`'${ROOT}/tests/node_modules/.bin/attw' --profile esm-only eddy-*.tgz`, folder);
 });
 
 test("every template is tested", async () => {

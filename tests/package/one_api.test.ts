@@ -1,6 +1,6 @@
 /** Templates, examples and pages teach `createJobs({ queues })`, and no deprecated form. */
 import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 const ROOT = join(import.meta.dir, "../..");
@@ -16,6 +16,6 @@ test("no page, template or example uses a deprecated form", () => {
     "templates/*/*.{ts,md}",
     "examples/**/*.{ts,md}",
   ];
-  const files = patterns.flatMap((pattern) => [...new Bun.Glob(pattern).scanSync(ROOT)]);
+  const files = globSync(patterns, { cwd: ROOT, exclude: ["**/node_modules"] });
   expect(files.filter((file) => OLDER.test(readFileSync(join(ROOT, file), "utf8"))).sort()).toEqual(EXEMPT);
 });

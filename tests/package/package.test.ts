@@ -5,19 +5,31 @@ import manifest from "../../package.json" with { type: "json" };
 import { DENO, denoEnv, ROOT } from "../hosts/deno/process.ts";
 import { NODE } from "../hosts/node/process.ts";
 
-test("an install from git gets only the build's tools", () => {
-  const tools = Object.keys(manifest.devDependencies);
-  const forBuild = ["@valibot/to-json-schema", "bun", "preact", "typescript", "uplot"];
-  expect(tools, "Other tools belong in tests/support/tools/package.json").toEqual(forBuild);
+async function lockedIn(folder) {
+  const { packages } = await Bun.file(`${ROOT}/${folder}/package-lock.json`).json();
+  return Object.entries(packages).filter(([path, { link }]) => path.startsWith("node_modules/") && !link);
+}
+
+test("npm ci brings only the build's tools, the runtimes, the optional peers and the examples' needs", () => {
+  const forBuild = ["@types/bun", "@valibot/to-json-schema", "esbuild", "preact", "typescript", "uplot"];
+  const runtimes = ["bun", "deno", "miniflare", "node", "wrangler"];
+  const libraries = [...Object.keys(manifest.peerDependencies), "@octokit/webhooks-examples", "zod"];
+  expect(Object.keys(manifest.devDependencies), "Other packages belong in tests/package.json").toEqual(
+    [...forBuild, ...runtimes, ...libraries].sort(),
+  );
+});
+
+test.each(["tests", "examples/shop"])("no package of %s hides the copy that Eddy uses", async (folder) => {
+  const shared = { ...manifest.dependencies, ...manifest.devDependencies };
+  const names = (await lockedIn(folder)).map(([path]) => path.replace("node_modules/", ""));
+  expect(names).toContain("stripe");
+  expect(names.filter((name) => name in shared)).toEqual([]);
 });
 
 // Without an address, npm downloads the package's list of versions, and ignores its cached file.
-test("the lock file has each package's address on the public registry", async () => {
-  const { packages } = await Bun.file(`${ROOT}/package-lock.json`).json();
-  const others = Object.entries<{ resolved?: string }>(packages)
-    .filter(([, { resolved }]) => !resolved?.startsWith("https://registry.npmjs.org/"))
-    .map(([path]) => path);
-  expect(others).toEqual(["", "node_modules/eddy-test-tools", "tests/support/tools"]);
+test.each([".", "tests", "examples/shop"])("the lock file in %s has public addresses", async (folder) => {
+  const isPublic = ({ resolved }) => resolved?.startsWith("https://registry.npmjs.org/");
+  expect((await lockedIn(folder)).filter(([, one]) => !isPublic(one))).toEqual([]);
 });
 
 test("JSR gets the same package, without the modules for Bun, which Deno cannot check", () => {

@@ -8,7 +8,7 @@ import { join, relative, resolve } from "node:path";
 
 const ROOT = resolve(import.meta.dir, "../..");
 /** Matches what the build does not read, and what other tests change. */
-const LEFT_OUT = /^(\.(?!npmrc$|gitignore$)|tests$|bench$|(docs\/)?node_modules$|[^/]*\.sqlite)/;
+const LEFT_OUT = /^(\.(?!npmrc$|gitignore$)|tests$|bench$|(.*\/)?node_modules$|[^/]*\.sqlite)/;
 
 /** Creates the folder, with the checkout's files and a link to its packages. */
 export async function copyCheckout(folder: string): Promise<void> {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { readdirSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
 export const ROOT = resolve(import.meta.dir, "../..");
@@ -20,9 +20,7 @@ const PARTS = {
 export const ROOMS = [...FOLDERS, ...Object.keys(PARTS)];
 
 function filesBelow(folder: string): string[] {
-  return readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" })
-    .filter((name) => /\.tsx?$/.test(name) && name !== "assets.ts")
-    .map((name) => join(folder, name));
+  return globSync(`${folder}/**/*.{ts,tsx}`, { cwd: ROOT, exclude: ["**/node_modules", "**/assets.ts"] });
 }
 
 export interface Source {

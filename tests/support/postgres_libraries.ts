@@ -59,7 +59,7 @@ export const LIBRARIES: Readonly<Record<string, (url: string) => Library | Promi
     return { client, begin, end: () => client.destroy() };
   },
   Prisma: async (url) => {
-    const folder = await mkdtemp(resolve(import.meta.dir, "../../node_modules/.prisma-"));
+    const folder = await mkdtemp(resolve(import.meta.dir, "../node_modules/.prisma-"));
     await generatePrisma(folder);
     const { PrismaClient } = await import(join(folder, "generated/prisma/client.ts"));
     // By default Prisma gives up after 2 seconds, which a busy machine may need.

@@ -5,7 +5,7 @@
  */
 import { join, resolve } from "node:path";
 
-const PRISMA = resolve(import.meta.dir, "../../node_modules/.bin/prisma");
+const PRISMA = resolve(import.meta.dir, "../node_modules/.bin/prisma");
 
 const SCHEMA = `
 generator client {

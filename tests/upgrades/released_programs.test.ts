@@ -1,11 +1,12 @@
 // needs: history, registry, redis, nats, postgres, release
 /** Runs the examples, Deno tasks and README of each release, unchanged, on today's source. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { $ } from "bun";
 import { startSink } from "../package/examples/sink.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
+import { linkPackages } from "../support/linked_packages.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
 import { startPostgres } from "../support/postgres_server.ts";
@@ -61,7 +62,7 @@ describe.each(RELEASES)("%s", (commit) => {
 
   beforeAll(async () => {
     for (const path of TODAY) cpSync(join(ROOT, path), join(checkout, path), { recursive: true });
-    symlinkSync(join(ROOT, "node_modules"), join(checkout, "node_modules"));
+    linkPackages(checkout);
     await sh(`git archive ${commit} examples README.md deno.json | tar -xC "$TO"`, { TO: checkout }, ROOT);
     // The copy is built already.
     await sh("npm pkg delete scripts.prepare");

@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative, resolve } from "node:path";
+import { linkPackages } from "../../support/linked_packages.ts";
 import type { Mutant } from "./mutant.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
@@ -43,7 +44,7 @@ export class Tree {
   constructor() {
     const filter = (path: string) => !path.includes("node_modules");
     for (const part of PARTS) cpSync(join(ROOT, part), join(this.#folder, part), { recursive: true, filter });
-    symlinkSync(join(ROOT, "node_modules"), join(this.#folder, "node_modules"));
+    linkPackages(this.#folder);
   }
 
   /** Runs tests with a mutant applied (or none), and reverts it. */

@@ -9,7 +9,7 @@ const cwd = mkdtempSync(join(tmpdir(), "eddy-"));
 afterAll(() => rmSync(cwd, { recursive: true }));
 mkdirSync(join(cwd, "node_modules"));
 symlinkSync(ROOT, join(cwd, "node_modules/eddy"));
-symlinkSync(join(ROOT, "node_modules/vitest"), join(cwd, "node_modules/vitest"));
+symlinkSync(join(ROOT, "tests/node_modules/vitest"), join(cwd, "node_modules/vitest"));
 
 const app = (step: string, context: string) => `import { createJobs, queue } from "eddy/app";
 export const orders = queue("orders").workflow(async (run) => {
@@ -47,7 +47,11 @@ const FILES = {
 for (const [name, text] of Object.entries(FILES)) writeFileSync(join(cwd, name), text);
 
 function run(line: string) {
-  const env = { ...process.env, PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}`, NO_COLOR: "1" };
+  const env = {
+    ...process.env,
+    PATH: `${ROOT}/node_modules/.bin:${ROOT}/tests/node_modules/.bin:${process.env.PATH}`,
+    NO_COLOR: "1",
+  };
   const { exitCode, stdout, stderr } = Bun.spawnSync(line.split(" "), { cwd, env });
   return [exitCode, `${stdout}${stderr}`];
 }

@@ -8,7 +8,7 @@ import { until } from "../../support/until.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
 // The recipes find the SDKs from there.
-const CACHE = join(ROOT, "node_modules/.cache");
+const CACHE = join(ROOT, "tests/node_modules/.cache");
 mkdirSync(CACHE, { recursive: true });
 const folder = mkdtempSync(join(CACHE, "wake-"));
 afterAll(() => rmSync(folder, { recursive: true }));

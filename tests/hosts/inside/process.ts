@@ -10,8 +10,7 @@ export const ROOT = resolve(import.meta.dir, "../../..");
 /** Returns the environment without colours and without variables that would choose a broker. */
 export function cleanEnv(more: Readonly<Record<string, string>> = {}): Record<string, string> {
   const inherited = Object.entries(process.env).filter(
-    (entry): entry is [string, string] =>
-      entry[1] !== undefined && !/^(EDDY_|UPSTASH_|npm_config_legacy_peer_deps$)/.test(entry[0]),
+    (entry): entry is [string, string] => entry[1] !== undefined && !/^(EDDY_|UPSTASH_)/.test(entry[0]),
   );
   return { ...Object.fromEntries(inherited), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1", ...more };
 }

@@ -28,7 +28,8 @@ let scratch: string;
 beforeAll(async () => {
   scratch = mkdtempSync(join(tmpdir(), "eddy-bundles-"));
   await buildPackage(scratch);
-  for (const path of WORKERS) cpSync(join(ROOT, path), join(scratch, path), { recursive: true });
+  const filter = (path: string) => !path.endsWith("node_modules");
+  for (const path of WORKERS) cpSync(join(ROOT, path), join(scratch, path), { recursive: true, filter });
   for (const file of new Bun.Glob("{examples,tests}/**/*.ts").scanSync({ cwd: scratch, absolute: true })) {
     const source = readFileSync(file, "utf8");
     writeFileSync(file, source.replace(/(\.\.\/(?:src|adapters|runtimes)\/[\w/]+)\.ts"/g, '$1.js"'));

@@ -3,10 +3,10 @@ import { expect } from "bun:test";
 import { cp, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import manifest from "../../../package.json" with { type: "json" };
 import { cleanEnv, ROOT } from "../../hosts/inside/process.ts";
 import { freePort } from "../../support/kept_server.ts";
 import { pageAt } from "../../support/pages.ts";
-import manifest from "../../support/tools/package.json" with { type: "json" };
 import { until } from "../../support/until.ts";
 
 type Env = Record<string, string>;

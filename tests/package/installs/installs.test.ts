@@ -10,7 +10,6 @@ import { scratch } from "../../surfaces/cli/process.ts";
 
 const LIMIT_MS = 600_000;
 const PACKED = `eddy-${VERSION}.tgz`;
-const TOOLS = "tests/support/tools/package.json";
 const env = cleanEnv({
   PATH: `${import.meta.dir}/node_modules/.bin:${ROOT}/node_modules/.bin:${process.env.PATH}`,
   npm_config_prefer_offline: "true",
@@ -41,10 +40,6 @@ beforeAll(async () => {
   for (const path of (await sh("git ls-files --cached --others --exclude-standard", ROOT)).split("\n")) {
     if (await Bun.file(`${ROOT}/${path}`).exists()) await cp(`${ROOT}/${path}`, repository.file(path));
   }
-  // This makes each command fail that installs the test tools.
-  const tools = await Bun.file(repository.file(TOOLS)).json();
-  tools.scripts = { install: "echo The test tools were installed && exit 1" };
-  await Bun.write(repository.file(TOOLS), JSON.stringify(tools));
   await sh("git init && git add . && git -c user.name=test -c user.email= commit -m test", repository.path);
   gitUrl = `git+file://${repository.path}#${await sh("git rev-parse HEAD", repository.path)}`;
   await symlink(`${ROOT}/node_modules`, repository.file("node_modules"));
@@ -57,7 +52,7 @@ test("the page has two commands for each package manager", () => {
 });
 
 test(
-  "a project's `npm ci` builds Eddy from git without the test tools",
+  "a project's `npm ci` builds Eddy from git",
   async () => {
     await using project = await scratch();
     await Bun.write(project.file("package.json"), "{}");

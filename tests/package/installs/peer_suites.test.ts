@@ -2,8 +2,9 @@
 // peers.test.ts is its short form.
 /** Runs Eddy's own tests of each library on its oldest allowed versions. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { cpSync, rmSync, symlinkSync } from "node:fs";
 import { ROOT } from "../../hosts/inside/process.ts";
+import { linkPackages } from "../../support/linked_packages.ts";
 import { isInSlice } from "../../support/sized.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
 import { OLDEST, sh } from "./oldest.ts";
@@ -56,9 +57,8 @@ describe.each(OLDEST.map((libraries, index) => ({ libraries, index })))(
       rmSync(folder.file("node_modules/.bin"), { recursive: true, force: true });
       // Behind a link, the SDK would use the checkout's API.
       const scope = "node_modules/@opentelemetry";
-      const filter = (path: string) => path !== `${ROOT}/${scope}/api`;
-      cpSync(`${ROOT}/${scope}`, folder.file(scope), { recursive: true, filter });
-      linkMissing(`${ROOT}/node_modules`, folder.file("node_modules"));
+      cpSync(`${ROOT}/tests/${scope}`, folder.file(scope), { recursive: true });
+      linkPackages(folder.path);
       // The gateway plays the server, and needs a current client of Redis.
       symlinkSync(`${ROOT}/node_modules`, folder.file("tools/gateway/node_modules"));
     });
@@ -74,11 +74,3 @@ describe.each(OLDEST.map((libraries, index) => ({ libraries, index })))(
     }
   },
 );
-
-function linkMissing(from: string, to: string): void {
-  mkdirSync(to, { recursive: true });
-  for (const name of readdirSync(from)) {
-    if (name.startsWith("@")) linkMissing(`${from}/${name}`, `${to}/${name}`);
-    else if (!existsSync(`${to}/${name}`)) symlinkSync(`${from}/${name}`, `${to}/${name}`);
-  }
-}

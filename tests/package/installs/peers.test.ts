@@ -5,12 +5,12 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { cpSync, existsSync, mkdirSync } from "node:fs";
 import manifest from "../../../package.json" with { type: "json" };
 import { ROOT } from "../../hosts/inside/process.ts";
+import tools from "../../package.json" with { type: "json" };
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { startRabbitMq } from "../../support/rabbitmq_server.ts";
 import { sized } from "../../support/sized.ts";
-import tools from "../../support/tools/package.json" with { type: "json" };
 import { scratch } from "../../surfaces/cli/process.ts";
 import { OLDEST, sh } from "./oldest.ts";
 

@@ -11,7 +11,7 @@ import { BROKERS } from "./needs.ts";
 import type { Step } from "./step.ts";
 
 /** The settings of all tests. */
-const SETTINGS = /^(package(-lock)?\.json|bunfig\.toml|tsconfig.*\.json|tests\/support\/tools\/)/;
+const SETTINGS = /^((tests\/)?package(-lock)?\.json|bunfig\.toml|tsconfig.*\.json)/;
 const NOT_RUN = /^\s*(\/\/|\/?\*).*$|^(import|export) type [^;]*;/gm;
 /** The start of a string, or its part behind `${ROOT}/`, as far as it can be a path. */
 const PATH = /(?<=["'`]|\}\/)[\w./-]+(?![\w./:-])/g;

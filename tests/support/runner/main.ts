@@ -6,6 +6,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
+import { installPackages } from "../../../tools/install.ts";
 import { PACKAGES } from "../programs/packages.ts";
 import { program } from "../programs/program.ts";
 import { affectedBy, changedFiles } from "./changed.ts";
@@ -60,7 +61,10 @@ function isChosen(
 }
 
 /** Installs what is missing now, so that no download counts towards a test's timeout. */
-function preparePrograms(steps: readonly Step[]): void {
+function installFor(steps: readonly Step[]): void {
+  installPackages("tests");
+  // No quick test uses the shop.
+  if (steps.some(({ needs }) => needs.length > 0)) installPackages("examples/shop");
   for (const { need, programs } of Object.values(PACKAGES)) {
     if (!steps.some(({ needs }) => needs.includes(need))) continue;
     for (const name of Object.keys(programs)) console.log(`Using ${program(name)}`);
@@ -128,7 +132,7 @@ async function main(): Promise<void> {
   if (jobs !== undefined && !/^[1-9]\d*$/.test(jobs))
     throw new Error(`Invalid --jobs "${jobs}": expected 1 or more`);
 
-  const files = globSync("tests/**/*.test.{ts,tsx}")
+  const files = globSync("tests/**/*.test.{ts,tsx}", { exclude: ["**/node_modules"] })
     .sort()
     .map((name) => ({ name, needs: needsOf(name, readFileSync(name, "utf8")) }))
     .filter(({ needs }) => release || !needs.includes("release"));
@@ -143,7 +147,7 @@ async function main(): Promise<void> {
   const steps = shardOf(inPart, flags.shard);
   if (flags.list) return console.log(steps.map(({ name, needs }) => [name, ...needs].join(" ")).join("\n"));
 
-  preparePrograms(steps);
+  installFor(steps);
   const fits = jobs === undefined ? fitsCores : ({ length }: readonly Step[]) => length <= Number(jobs);
   const run = async (some: readonly Step[]): Promise<Result[]> => {
     const { solo = [], shared = [] } = Object.groupBy(longestFirst(some), ({ needs }) =>

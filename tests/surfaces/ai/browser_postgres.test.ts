@@ -16,12 +16,15 @@ const ROOT = resolve(import.meta.dir, "../../..");
 const TEMPLATE = join(ROOT, "templates/workers-chat");
 const COUNT = Array.from({ length: 200 }, (_, index) => index + 1).join(" ");
 
-/** Gives the template Eddy's source instead of the package. */
+/** Gives the template Eddy's source instead of the package, and the tests' React. */
 const source: BunPlugin = {
   name: "source",
   setup(build) {
     build.onResolve({ filter: /^eddy(\/|$)/ }, ({ path }) => ({
       path: join(ROOT, jsr.exports[path.replace("eddy", ".") as "."]),
+    }));
+    build.onResolve({ filter: /^(@ai-sdk\/)?react/ }, ({ path }) => ({
+      path: Bun.resolveSync(path, import.meta.dir),
     }));
   },
 };

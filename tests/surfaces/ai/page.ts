@@ -8,6 +8,9 @@ import { getToolName, isToolUIPart, type UIMessage } from "ai";
 import { type CreateChatOptions, createChat } from "../../../src/integrations/ai/client.ts";
 import { until } from "../../support/until.ts";
 
+// The benchmark of chats takes it from here, since only the tests have this library.
+export { Chat };
+
 export function lineOf({ role, parts }: UIMessage): string {
   const texts = parts.flatMap((part) =>
     isToolUIPart(part) ? `[${getToolName(part)} ${part.state}]` : "text" in part ? part.text : [],

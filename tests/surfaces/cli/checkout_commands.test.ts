@@ -10,14 +10,16 @@ import { RunningCommand, scratch } from "./process.ts";
 setDefaultTimeout(180_000);
 
 const ROOT = resolve(import.meta.dir, "../../..");
-const PARTS = "src adapters runtimes examples tools/dev_vars.js dist".split(" ");
+const PARTS = "src adapters runtimes examples tools/dev_vars.js tests/package.json dist".split(" ");
 const SETTINGS = "package.json deno.json tsconfig.json bunfig.toml wrangler.toml".split(" ");
 const EMAIL = '{"to":"ada@example.com","subject":"Hello"}';
 const TOKEN = "a-token";
 
 const clone = await scratch();
 beforeAll(() => {
-  for (const path of [...PARTS, ...SETTINGS]) cpSync(join(ROOT, path), clone.file(path), { recursive: true });
+  const filter = (path: string) => !path.endsWith("node_modules");
+  for (const path of [...PARTS, ...SETTINGS])
+    cpSync(join(ROOT, path), clone.file(path), { recursive: true, filter });
   symlinkSync(join(ROOT, "node_modules"), clone.file("node_modules"));
 });
 afterAll(() => clone[Symbol.asyncDispose]());

@@ -7,6 +7,7 @@ import { startStripe } from "../../../examples/shop/local/stripe.ts";
 import { accessibilityFaults, openPage, startBrowser } from "../../support/browser.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { freePort } from "../../support/kept_server.ts";
+import { linkPackages } from "../../support/linked_packages.ts";
 import { pageAt } from "../../support/pages.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { PrometheusServer } from "../../support/prometheus_server.ts";
@@ -40,8 +41,9 @@ async function brokenShop(stack: AsyncDisposableStack, sdk: string) {
   const folder = stack.adopt(await mkdtemp(join(ROOT, ".eddy/shop-")), (one) => rm(one, { recursive: true }));
   await cp(join(ROOT, "examples/shop"), folder, {
     recursive: true,
-    filter: (path) => !path.includes(".test."),
+    filter: (path) => !/\.test\.|(node_modules|package\.json)$/.test(path),
   });
+  linkPackages(folder);
   const patch = async (name: string, ...changes: [string, string][]) => {
     let text = await Bun.file(join(folder, name)).text();
     for (const [from, to] of changes) {
