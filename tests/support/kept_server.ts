@@ -168,7 +168,7 @@ export async function freePort(): Promise<number> {
 }
 
 /** Resolves with undefined if the port is in use. */
-function listenOn(port: number): Promise<Server | undefined> {
+export function listenOn(port: number): Promise<Server | undefined> {
   return new Promise((resolve, reject) => {
     const server = createServer();
     server.once("error", (error: NodeJS.ErrnoException) =>

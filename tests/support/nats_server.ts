@@ -21,6 +21,8 @@ export interface NatsServerOptions {
   readonly jetStream?: boolean;
   /** Its name in a cluster. Default `eddy-test`. */
   readonly name?: string;
+  /** Default 0, for a free port. */
+  readonly webSocketPort?: number;
 }
 
 export class NatsServer {
@@ -58,7 +60,8 @@ export class NatsServer {
   static start(options: NatsServerOptions): Promise<NatsServer> {
     return startKept(
       "nats-server",
-      async (directory) => new NatsServer(await freePort(), await freePort(), directory, options),
+      async (directory) =>
+        new NatsServer(await freePort(), options.webSocketPort || (await freePort()), directory, options),
     );
   }
 
