@@ -11,7 +11,7 @@ import { basename, join, sep } from "node:path";
 import process from "node:process";
 
 /** The development dependencies that the build needs. */
-const BUILD_TOOLS = ["@valibot/to-json-schema", "preact", "typescript", "uplot"];
+const BUILD_TOOLS = ["@valibot/to-json-schema", "preact", "rolldown", "typescript", "uplot"];
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 const folders = process.cwd().split(sep);

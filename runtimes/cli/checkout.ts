@@ -5,10 +5,10 @@
  */
 import { resolve } from "node:path";
 import process from "node:process";
-import { fileURLToPath } from "node:url";
+import { ownPath } from "./module_path.ts";
 
 /** The folder of Eddy's package.json and deno.json. */
-const ROOT = resolve(fileURLToPath(new URL("../../", import.meta.url)));
+const ROOT = resolve(ownPath("."));
 
 /** True if the current folder is Eddy's checkout. */
 export function inCheckout(): boolean {

@@ -17,6 +17,7 @@ import type { Partitions } from "../app/partition_options.ts";
 import { inCheckout } from "./checkout.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
+import { ownPath } from "./module_path.ts";
 import { printable } from "./printable.ts";
 import { StoppedError } from "./stop_signal.ts";
 
@@ -27,7 +28,7 @@ export const WORKER_FILES = ["worker.ts", "worker.mts", "worker.js", "worker.mjs
  * Eddy's example. Used in its checkout only, because elsewhere it would ack real jobs of a queue called
  * `emails`.
  */
-const EXAMPLE = fileURLToPath(new URL("../../examples/worker.ts", import.meta.url));
+const EXAMPLE = ownPath("examples/worker.ts");
 
 /** Matches URLs and brokers. */
 const BROKER_LIKE = /:\/\/|^(?:https?|wss?|rediss?|amqps?|nats|sqlite|memory):/i;

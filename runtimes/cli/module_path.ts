@@ -1,17 +1,17 @@
 /**
- * Finds modules that are started as programs of their own.
+ * Finds Eddy's own files. Other modules cannot use their own URL for that, because the build joins them.
  *
  * @module
  */
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/**
- * Returns the path of another module. The package has `.js` files where the checkout has `.ts`.
- *
- * @param url the caller's `import.meta.url`.
- * @param name the other module's relative path, without its extension.
- */
-export function moduleBeside(url: string, name: string): string {
-  return fileURLToPath(new URL(`./${name}${extname(url)}`, url));
+/** Resolves a path from the folder that has `src` and `runtimes`: the checkout, or a package's `dist`. */
+export function ownPath(path: string): string {
+  return fileURLToPath(new URL(`../../${path}`, import.meta.url));
+}
+
+/** Returns the path of a program in `runtimes`. The package has `.js` files where the checkout has `.ts`. */
+export function programPath(name: string): string {
+  return ownPath(`runtimes/${name}${extname(import.meta.url)}`);
 }

@@ -9,14 +9,12 @@ import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { CommandError } from "./flags.ts";
+import { ownPath } from "./module_path.ts";
 
 /** The folder of Eddy's package.json and templates. Built modules are one level deeper, in `dist`. */
-export const PACKAGE_ROOT: string = fileURLToPath(
-  new URL(import.meta.url.endsWith(".ts") ? "../../" : "../../../", import.meta.url),
-);
+export const PACKAGE_ROOT: string = ownPath(import.meta.url.endsWith(".ts") ? "." : "..");
 
 /** Writes the packed file into a folder, and returns its name. */
 export async function packInto(folder: string): Promise<string> {

@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { fileURLToPath } from "node:url";
+
 import { counted } from "../../src/util/counted.ts";
+import { ownPath } from "./module_path.ts";
 
 /** Eddy's own code. A worker on another machine has it in its own package. */
-const OWN_CODE = [fileURLToPath(new URL("../../src/", import.meta.url)), "/node_modules/eddy/"];
+const OWN_CODE = [ownPath("src/"), ownPath("joined/"), "/node_modules/eddy/"];
 
 export function isOwnFrame(line: string): boolean {
   return /^\s*at /.test(line) && OWN_CODE.some((path) => line.includes(path));

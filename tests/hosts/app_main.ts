@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout } from "node:timers/promises";
 
-const built = new URL("../../dist/runtimes/app/mod.js", import.meta.url).href;
+const built = new URL("../../dist/joined/runtimes/app/mod.js", import.meta.url).href;
 const { createJobs, PermanentError, queue }: typeof import("../../runtimes/app/mod.ts") = await import(built);
 
 const tenant = new AsyncLocalStorage<string>();

@@ -11,8 +11,8 @@ async function lockedIn(folder) {
 }
 
 test("npm ci brings only the build's tools, the runtimes, the optional peers and the examples' needs", () => {
-  const forBuild = ["@types/bun", "@valibot/to-json-schema", "esbuild", "preact", "typescript", "uplot"];
-  const runtimes = ["bun", "deno", "miniflare", "node", "wrangler"];
+  const forBuild = ["@types/bun", "@valibot/to-json-schema", "preact", "rolldown", "typescript", "uplot"];
+  const runtimes = ["bun", "deno", "esbuild", "miniflare", "node", "wrangler"];
   const libraries = [...Object.keys(manifest.peerDependencies), "@octokit/webhooks-examples", "zod"];
   expect(Object.keys(manifest.devDependencies), "Other packages belong in tests/package.json").toEqual(
     [...forBuild, ...runtimes, ...libraries].sort(),

@@ -14,13 +14,13 @@ export async function compile(folder: string): Promise<void> {
   await Bun.$`${tsc} -p tsconfig.build.json --declaration false --outDir ${folder}`.cwd(ROOT);
 }
 
-/** Fills an empty folder with the modules of `dist`, and lets them find their dependencies. */
+/** Fills an empty folder with the single modules of `dist`, and lets them find their dependencies. */
 export async function buildPackage(folder: string): Promise<void> {
   await compile(folder);
   await finishPackage(folder);
 }
 
-/** Does the steps of the build that follow {@linkcode compile}. */
+/** Does the steps of the build that follow {@linkcode compile}, except joining the modules. */
 export async function finishPackage(folder: string): Promise<void> {
   await Bun.$`${process.execPath} tools/strip_script_comments.ts ${folder}`.cwd(ROOT);
   await Bun.$`${process.execPath} tools/dashboard/write_assets.ts ${folder}`.cwd(ROOT);

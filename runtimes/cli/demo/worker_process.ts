@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { CommandError } from "../flags.ts";
-import { moduleBeside } from "../module_path.ts";
+import { programPath } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
 
 /** One line of the worker's log. */
@@ -35,7 +35,7 @@ export class WorkerProcess {
   constructor(shell: Shell, broker: string) {
     this.#shell = shell;
     const [program, ...args] = shell.program;
-    const file = moduleBeside(import.meta.url, "worker");
+    const file = programPath("cli/demo/worker");
     this.#child = spawn(program, [...args, "worker", file, "--broker", broker, "--json", "--verbose"], {
       stdio: ["pipe", "pipe", "inherit"],
     });

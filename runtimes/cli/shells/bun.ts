@@ -8,7 +8,7 @@ import { openSqlite } from "../../brokers/bun_sqlite.ts";
 import { serveHttp } from "../../bun/http_server.ts";
 import { bunPlatform } from "../../platform/bun.ts";
 import { inCheckout } from "../checkout.ts";
-import { moduleBeside } from "../module_path.ts";
+import { programPath } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
 import { importEddyFromSource } from "./bun_source.ts";
 
@@ -20,7 +20,7 @@ export function bunShell(): Shell {
     start: inCheckout()
       ? { any: "npm run eddy --", script: (name) => `npm run ${name} --` }
       : { any: "bunx --bun eddy" },
-    program: [process.execPath, moduleBeside(import.meta.url, "../../bun/main")],
+    program: [process.execPath, programPath("bun/main")],
     platform: bunPlatform(),
     preloadedEnvFiles: [".env", `.env.${mode}`, ...local, `.env.${mode}.local`],
     importFile(_, importNatively) {

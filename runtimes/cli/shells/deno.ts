@@ -9,7 +9,7 @@ import { serveHttp } from "../../deno/http_server.ts";
 import { denoPlatform } from "../../platform/deno.ts";
 import { inCheckout } from "../checkout.ts";
 import { UsageError } from "../flags.ts";
-import { moduleBeside } from "../module_path.ts";
+import { programPath } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
 
 const PERMISSIONS = ["read", "write", "net", "env", "run", "sys", "ffi"] as const;
@@ -21,7 +21,7 @@ function isGranted(permission: Deno.PermissionDescriptor): boolean {
 
 /** Returns the Shell of a Deno process. */
 export function denoShell(): Shell {
-  const main = moduleBeside(import.meta.url, "../../deno/main");
+  const main = programPath("deno/main");
   // Only Eddy's checkout has the tasks.
   const hasTasks = inCheckout();
   return {

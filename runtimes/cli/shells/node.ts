@@ -8,7 +8,7 @@ import { openSqlite } from "../../brokers/node_sqlite.ts";
 import { serveHttp } from "../../node/http_server.ts";
 import { nodePlatform } from "../../platform/node.ts";
 import { inCheckout } from "../checkout.ts";
-import { moduleBeside } from "../module_path.ts";
+import { programPath } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
 import { importOnNode } from "./node_import.ts";
 
@@ -16,7 +16,7 @@ import { importOnNode } from "./node_import.ts";
 export function nodeShell(): Shell {
   return {
     start: { any: inCheckout() ? "node runtimes/node/main.ts" : "npx eddy" },
-    program: [process.execPath, moduleBeside(import.meta.url, "../../node/main")],
+    program: [process.execPath, programPath("node/main")],
     platform: nodePlatform(),
     importFile: importOnNode,
     stdin: () => process.stdin,
