@@ -68,6 +68,8 @@ export class KeptProcess {
     this.#directory = directory;
     shell.exited.then(async () => {
       this.#exited = true;
+      // Ctrl+C reaches the shell and the server too.
+      if (shell.signalCode === "SIGINT") return;
       // A test would only report a lost connection.
       if (!this.#wasSignalled) console.error(`The server in ${directory} has ended: ${await this.#log()}`);
     });
