@@ -48,14 +48,14 @@ export interface AsyncContext {
 export type InContext = <T>(run: () => T | Promise<T>) => T | Promise<T>;
 
 export interface Platform {
-  /** `"bun"`, `"deno"`, `"node"`, `"workers"` or `"simulated"`. */
+  /** The runtime's name, such as `"bun"`, `"deno"`, `"node"`, `"workers"` or `"simulated"`. */
   readonly name: string;
   /** Milliseconds on a clock that never goes back. Its zero means nothing. */
   now(): number;
   /** Unix milliseconds. */
   wallNow(): number;
   /**
-   * Calls `fn` once, not before `ms` milliseconds have passed. Under load it may be later, and a runtime that
+   * Calls `fn` once, after `ms` milliseconds. Under load it may be later, and a runtime that
    * was busy may fire early by its own clock: a callback that depends on the time must check `now()` again.
    */
   setTimer(ms: number, fn: () => void): CancelTimer;
@@ -66,6 +66,7 @@ export interface Platform {
   /** A new id of printable ASCII, unique among all workers. */
   randomId(): string;
   fetch(input: string | URL | Request, init?: RequestInit): Promise<Response>;
+  /** Opens a socket for NATS. Its binary messages must not arrive as Blobs. */
   openWebSocket(url: string): WebSocket;
   /** Asks the runtime to stay alive until the promise settles (`waitUntil`). Never rejects, never throws. */
   keepAlive(promise: Promise<unknown>): void;
