@@ -90,7 +90,7 @@ export class Isolate implements AsyncDisposable {
     }
   }
 
-  /** Returns the CPU time of the thread that runs JavaScript, in milliseconds. A request waits for that one. */
+  /** Returns the CPU time of the thread that runs JavaScript, in milliseconds. Requests wait for it. */
   mainThreadMs(): number {
     return cpuNs(`/proc/${this.#process.pid}`) / 1e6;
   }

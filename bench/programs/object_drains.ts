@@ -1,6 +1,7 @@
 /**
- * Measures the object of `EDDY_DRAINS` beside a plain cron and a consumer object, in workerd with the free plan's
- * rules, four slots and a broker that is 10 ms away: `bun bench/programs/object_drains.ts [BROKERS] [RUNNERS]`.
+ * Measures the object of `EDDY_DRAINS` beside a plain cron and a consumer object, in workerd with the free
+ * plan's rules, four slots and a broker that is 10 ms away: `bun bench/programs/object_drains.ts [BROKERS]
+ * [RUNNERS]`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Keeps a call's arguments as they were at the call, because the producer gets them only once it has connected.
- * Invalid ones stay unchanged, so that the producer reports them.
+ * Keeps a call's arguments as they were at the call, because the producer gets them only once it has
+ * connected. Invalid ones stay unchanged, so that the producer reports them.
  *
  * @module
  */

@@ -23,7 +23,7 @@ export interface Method<Name extends MethodName> {
   /** True if it may leave work for a drain. */
   readonly writes: boolean;
   /**
-   * What it reads or changes, which decides how `jobs.for(key)` offers it:
+   * The data that the method reaches. It decides how `jobs.for(key)` offers it:
    * - `named`: only what the caller names.
    * - `matches`: all that match its query, so it needs a filter.
    * - `keys`: a list of keys, of which it returns only its own.

@@ -92,7 +92,7 @@ export function httpApi<Env>(
       ? healthCache.respond(platform, () => serve(new Request(request.url), env, platform))
       : serve(request, env, platform);
     // If the caller hangs up, the runtime must still let running jobs be settled.
-    platform.keepAlive(response.finally(() => invocations.addSchedules(env, platform)));
+    platform.keepAlive(response.finally(() => invocations.addSchedules(env, platform, changed)));
     return await response;
   };
 }

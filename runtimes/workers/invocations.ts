@@ -104,7 +104,7 @@ export class Invocations<Env> {
    * not run before somebody calls it. Never rejects: a failure is logged, and the next invocation goes on.
    * Call it after the invocation's own work, because many queues can use up its requests.
    */
-  async addSchedules(env: Env, platform: Platform): Promise<void> {
+  async addSchedules(env: Env, platform: Platform, onAdded?: () => void): Promise<void> {
     if (this.#hasSchedules) return;
     this.#hasSchedules = true;
     try {
@@ -123,6 +123,7 @@ export class Invocations<Env> {
           await queue.open();
           await schedules.start(handler.queue, queue, context, options.settings.requestTimeoutMs);
           this.#scheduled.add(handler.queue.name);
+          onAdded?.();
         }
       });
     } catch (error) {

@@ -1,9 +1,10 @@
 /**
  * Runs the drains of Redis, NATS or Postgres in a Durable Object.
  *
- * A poke or the alarm starts a round, which drains until no work is near. A poke during a drain makes it claim
- * again, and is also answered by one more drain, so it cannot miss the end. The round then sets the alarm for the
- * next due job. Nothing else is stored: after a crash, the next poke finds everything in the broker.
+ * A poke or the alarm starts a round, which drains until no work is near. A poke during a drain makes it
+ * claim again, and is also answered by one more drain, so it cannot miss the end. The round then sets the
+ * alarm for the next due job. Nothing else is stored: after a crash, the next poke finds everything in the
+ * broker.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * `consumerObject`: the drains of `EDDY_DRAINS` in a class of their own, which also polls, and can be stopped.
+ * `consumerObject`: the drains of `EDDY_DRAINS` in a class of their own, which also polls, and can be
+ * stopped.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The events of an object whose broker takes requests too. The broker and the handlers of all drains share one
- * count, and a call that does not fit waits for the next event.
+ * The events of an object whose broker takes requests too. The broker and the handlers of all drains share
+ * one count, and a call that does not fit waits for the next event.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import type { SharedRequests } from "../../../src/loop/budget/renewed_limits.ts"
 import { requestMeter } from "../../platform/workers/request_meter.ts";
 import { ObjectEvents } from "./events.ts";
 
-/** Handlers leave this share of the requests, so that leases are renewed while the next event is on its way. */
+/** Handlers leave this share of the requests, so that leases are renewed until the next event. */
 const BROKER_SHARE = 0.12;
 
 export class PacedEvents extends ObjectEvents implements SharedRequests {

@@ -147,6 +147,13 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     expect(await app.call("counts", "mails")).toMatchObject({ failed: 0 });
   });
 
+  test("a request that only reads starts the declared schedules", async () => {
+    await using broker = await BROKERS[kind]();
+    await using app = await deploy(broker, { vars: { TICKS: "1" } });
+    expect((await app.workerd.fetch("/health")).status).toBe(200);
+    await app.saw("tick");
+  });
+
   test("more queues than an event has requests are all opened", async () => {
     await using broker = await BROKERS[kind]();
     await using app = await deploy(broker, { vars: { MORE_QUEUES: "60" } });
@@ -241,6 +248,13 @@ test("the doctor fails if the binding names another class", async () => {
     status: "failed",
     fix: expect.stringContaining("QueueObject"),
   });
+});
+
+test("the doctor says that EDDY_QUEUE runs no jobs of another broker", async () => {
+  await using broker = await BROKERS.Redis();
+  await using app = await deploy(broker, { objects: { EDDY_QUEUE: "EddyQueue" } });
+  const { findings } = await doctor(app);
+  expect(findings[0]).toMatchObject({ check: "start", fix: expect.stringContaining("EDDY_DRAINS") });
 });
 
 test("a drain that NATS refuses reaches onError", async () => {

@@ -34,10 +34,11 @@ const queues = { mails, others, runs };
 
 const more = Array.from({ length: env.MORE_QUEUES ?? 0 }, (_, n) => queue(`q${n}`).handle(handle));
 
+const declared = env.TICKS ? [every("tick", "1s", mails, { name: "tick" })] : [];
 const client = () => postgres(env.HYPERDRIVE.connectionString);
 const jobs = createJobs({
   queues: env.ONE_QUEUE ? [mails] : [mails, others, runs, ...more],
-  ...(!env.ONE_QUEUE && { schedules: schedules() }),
+  ...(!env.ONE_QUEUE && { schedules: schedules(...declared) }),
   ...(env.HYPERDRIVE && {
     broker: () => new PostgresBroker({ client: client(), endsClient: true, listen: false }),
   }),

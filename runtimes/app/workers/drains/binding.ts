@@ -1,6 +1,6 @@
 /**
- * The binding `EDDY_DRAINS`. With it, one Durable Object for each broker runs the drains (`object.ts`), and the
- * Worker only pokes it (`pokes.ts`).
+ * The binding `EDDY_DRAINS`. With it, one Durable Object for each broker runs the drains (`object.ts`), and
+ * the Worker only pokes it (`pokes.ts`).
  *
  * @module
  */
@@ -17,7 +17,7 @@ export interface DrainsStub {
 }
 
 export const BINDING_FIX =
-  "Bind jobs.QueueObject as EDDY_DRAINS, also in the Worker that has the handlers, and give both the same broker";
+  "Check that the Worker with the handlers has this broker, and binds jobs.QueueObject as EDDY_DRAINS";
 
 /** Returns the name of a partition's object. No queue can have it. */
 export function objectName(partition: string | undefined): string {

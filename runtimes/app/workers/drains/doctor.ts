@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { OBJECT_BROKER } from "../../../../adapters/sqlite/durable_object_driver.ts";
 import type { Broker } from "../../../../src/broker.ts";
 import { queue } from "../../../../src/define/queue.ts";
 import { resolveWorker } from "../../../../src/define/worker.ts";
@@ -24,15 +25,21 @@ import { requestMeter } from "../../../platform/workers/request_meter.ts";
 import { BrokerDrains, type BrokerDrainsOptions } from "../../../workers/objects/broker_drains.ts";
 import type { ObjectContext } from "../../../workers/types.ts";
 import type { Settings } from "../../options.ts";
-import { drainsOf } from "../host.ts";
+import { drainsOf, env } from "../host.ts";
 import { BINDING_FIX, objectName, stubOf } from "./binding.ts";
 
 /** Cloudflare itself answers this path on every host, so the requests do not reach the app. */
 const PROBE_PATH = "/cdn-cgi/trace";
 /** The longest wait for the job's start, in milliseconds. */
 const START_MS = 30_000;
+const NOT_BOUND: Finding = {
+  check: "start",
+  status: "skipped",
+  message: "The objects of EDDY_QUEUE do not run this broker's jobs. Those wait for a cron or another worker",
+  fix: "Bind the same class as EDDY_DRAINS, and export jobs.scheduled with a cron",
+};
 
-/** Runs in the Worker. Returns nothing if it lacks the binding. */
+/** Runs in the Worker. */
 export async function checkDrains(
   settings: Settings,
   { url }: Request,
@@ -40,7 +47,8 @@ export async function checkDrains(
   platform: Platform,
 ): Promise<Finding[]> {
   const objects = drainsOf(settings);
-  if (objects === undefined) return [];
+  const { EDDY_QUEUE } = env;
+  if (objects === undefined) return EDDY_QUEUE && broker.name !== OBJECT_BROKER ? [NOT_BOUND] : [];
   const diagnostics = broker.diagnostics?.(SCRATCH_SETTINGS.requestTimeoutMs);
   if (diagnostics === undefined)
     return [skipped("start", `The ${broker.name} broker cannot delete a scratch queue`)];
@@ -63,7 +71,8 @@ export async function checkDrains(
       isEnqueued ? failed(check, "The object of EDDY_DRAINS has failed", fix) : failedFinding(check, error),
     );
   }
-  return [...findings, await cleanUp(diagnostics, name)];
+  const cleanedUp = await cleanUp(diagnostics, name);
+  return isEnqueued ? [...findings, cleanedUp] : findings;
 }
 
 /** Runs in the object. Drains the scratch queue as the app's queues are drained. */

@@ -8,13 +8,13 @@ import type { ObjectNamespace } from "../../../workers/types.ts";
 import type { Settings } from "../../options.ts";
 import { COMMIT_MS } from "../../waker.ts";
 import { drainsOf, type WorkersHost } from "../host.ts";
-import { objectName, stubOf } from "./binding.ts";
+import { BINDING_FIX, objectName, stubOf } from "./binding.ts";
 
 /** The least time between an isolate's pokes, in milliseconds. Each takes a request of its invocation. */
 const GAP_MS = 100;
 /** A planned poke that is this many milliseconds late was killed with its invocation. */
 const LATE_MS = 1_000;
-const FAILED = "Could not poke the object of EDDY_DRAINS. The jobs wait for the next cron";
+const FAILED = `Could not poke the object of EDDY_DRAINS, so jobs wait for the next cron. ${BINDING_FIX}`;
 
 /** The objects in this isolate, by their events. Their own handlers poke them without a request. */
 export const localObjects: WeakMap<object, { readonly name: string; poke(): void }> = new WeakMap();
