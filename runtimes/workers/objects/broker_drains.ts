@@ -17,7 +17,7 @@ import type { Platform } from "../../../src/platform.ts";
 import { asError } from "../../../src/util/async.ts";
 import { type DrainDeps, type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
 import { LONGEST_LINGER_MS } from "../../../src/worker/drain/lingering.ts";
-import { checkedBudget } from "../../../src/worker/drain/options.ts";
+import { checkedBudget, type PollDrain } from "../../../src/worker/drain/options.ts";
 import { ErrorReports } from "../../../src/worker/error_reports.ts";
 import { withListener } from "../../../src/worker/listeners.ts";
 import { consoleLog, harmless } from "../../platform/workers/console_log.ts";
@@ -78,7 +78,6 @@ export class BrokerDrains {
     this.events = new PacedEvents(workersLimits(plan, "alarm", limits).requests, (at) =>
       this.alarm.setBy(at),
     );
-    this.events.onGranted = () => this.#wake?.();
     this.#platform = objectPlatform(this.events, { ctx, plan, limits });
   }
 
@@ -117,7 +116,7 @@ export class BrokerDrains {
       if (!signal.aborted) pauseMs = await this.#drainOnce(signal);
     }
     clearInterval(timer);
-    this.#round = this.#wake = undefined;
+    this.#round = this.#wake = this.events.onGranted = undefined;
     if (pauseMs < Infinity && !signal.aborted) this.alarm.setBy(Date.now() + pauseMs, SLACK_MS);
   }
 
@@ -163,11 +162,12 @@ export class BrokerDrains {
       if (event.type === "started") deadlines.set(`${event.queue} ${event.jobId}`, deadline());
       if (event.type === "finished") deadlines.delete(`${event.queue} ${event.jobId}`);
     });
-    const onStart = (poll: (until?: number) => void): void => {
-      this.#wake = () => {
-        const [earliest = deadline()] = deadlines.values();
-        poll(budget.maxMs === undefined ? earliest : undefined);
-      };
+    const until = (): number | undefined =>
+      budget.maxMs === undefined ? (deadlines.values().next().value ?? deadline()) : undefined;
+    const onStart = (poll: PollDrain): void => {
+      this.#wake = () => poll(until());
+      // Polls of many queues would use up the new requests, and so ask for the next event.
+      this.events.onGranted = () => poll(until(), false);
       if (this.#isPoked) poll();
     };
     this.#isPoked = false;

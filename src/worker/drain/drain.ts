@@ -143,8 +143,9 @@ async function openAndDrain(
       events.emit({ type: "stopping", reason, running: loop.running, graceMs });
     },
     onStart: () =>
-      onStart?.((until) => {
+      onStart?.((until, mayHaveJobs = true) => {
         if (until !== undefined) drain.extendTo(until);
+        if (!mayHaveJobs) return loop.changed();
         idle.pollSoon();
         loop.poll(loop.state.queues.map(({ name }) => name));
       }),

@@ -112,6 +112,14 @@ const DEFAULT_WAIT_MS = 50_000;
 /** The processor time that Eddy plans for its own work on each job, in milliseconds. */
 const OWN_CPU_MS_PER_JOB = 0.2;
 
+/**
+ * Makes a drain poll its queues. Does nothing after the drain's end.
+ *
+ * @param until lets the drain last to this time on the platform's clock.
+ * @param mayHaveJobs false if only its limits have changed. It then goes on without a poll. Default true.
+ */
+export type PollDrain = (until?: number, mayHaveJobs?: boolean) => void;
+
 /** The options that only Eddy's own hosts set, such as Durable Objects. */
 export interface HostOptions {
   /** For a host whose broker cannot read other queues. */
@@ -130,11 +138,8 @@ export interface HostOptions {
   readonly requestsAfter?: number;
   /** False if nobody reads the report's `left`. A drain that ran jobs then skips counting. Default true. */
   readonly countsLeft?: boolean;
-  /**
-   * Receives a function that makes the drain poll its queues. With `until`, the drain may also last to that
-   * time on the platform's clock. The function does nothing after the drain's end.
-   */
-  readonly onStart?: (poll: (until?: number) => void) => void;
+  /** Called when the loop has started. */
+  readonly onStart?: (poll: PollDrain) => void;
   /** Adds the host's own values to the empty context in which handlers start. */
   readonly inJobContext?: InContext;
   /** True for a drain after a response. Default false. */

@@ -154,12 +154,16 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await app.saw("tick");
   });
 
-  test("more queues than an event has requests are all opened", async () => {
+  test("more queues than an event has requests are all opened, and the object then rests", async () => {
     await using broker = await BROKERS[kind]();
     await using app = await deploy(broker, { vars: { MORE_QUEUES: "60" } });
     await run(app, "a", { fetches: 3, next: { name: "b" } });
     await app.saw("b");
     expect([...app.effects.values()]).toEqual([1, 1, 1, 1]);
+    await until("its alarms have ended", async () => {
+      await Bun.sleep(3_000);
+      return (await app.workerd.records()).length === 0;
+    });
   });
 
   test("the doctor times a job, and tries whether an event renews the requests", async () => {
