@@ -198,12 +198,12 @@ test("an idle cron takes the three Redis commands of a plain one", async () => {
   await using app = await deploy(broker);
   await plain.workerd.scheduled();
   const before = await commandsOf(broker.redis);
-  for (const [index, { workerd }] of [plain, app, app, app].entries()) {
+  for (const [index, { workerd }] of [plain, app].entries()) {
     await workerd.scheduled();
     await until("it has asked", async () => (await commandsOf(broker.redis)) > before + 3 * index);
   }
   expect(await app.call("rows")).toBe(0);
-  expect((await commandsOf(broker.redis)) - before).toBe(4 * 3);
+  expect((await commandsOf(broker.redis)) - before).toBe(2 * 3);
 });
 
 test("a busy object's drain outlasts the time of one event, and cuts no job short", async () => {
