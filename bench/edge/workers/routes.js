@@ -18,8 +18,8 @@ export function routes(actions) {
   return {
     async fetch(request) {
       const { pathname, searchParams } = new URL(request.url);
-      const [jobs, requests] = ["jobs", "requests"].map((name) => Number(searchParams.get(name)));
-      return Response.json((await actions[pathname.slice(1)]({ jobs, requests })) ?? null);
+      const numbers = Object.fromEntries([...searchParams].map(([name, text]) => [name, Number(text)]));
+      return Response.json((await actions[pathname.slice(1)](numbers)) ?? null);
     },
   };
 }
