@@ -11,10 +11,12 @@ import { overdueOf } from "../kit/overdue.ts";
 import { JetStreamApi, type StoredMessage } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
+import { countDue, FEW_SUBJECTS, listContents } from "./contents.ts";
+import { parseLater } from "./delayed/subjects.ts";
 import { type Envelope, HEADER, readEnvelope, toNats } from "./envelope.ts";
 import { identifyStored } from "./identity.ts";
 import type { PulledJob } from "./message.ts";
-import { PAUSED_TAIL, parseLater } from "./names.ts";
+import { PAUSED_TAIL } from "./names.ts";
 import { hasTurn, readyCopy } from "./parked.ts";
 import { peeked, withRecord } from "./peeked.ts";
 import { publish } from "./publish.ts";
@@ -38,9 +40,11 @@ interface Standing {
   readonly infos: ReadonlyMap<Consumer, ConsumerInfo>;
   /** The number of messages of each subject. */
   readonly subjects: ReadonlyMap<string, number>;
-  /** The subjects of delayed jobs, earliest first, and how many of them are due. */
+  /** The subjects of delayed jobs, earliest first. For sizes, only the first ones are listed. */
   readonly later: readonly string[];
+  /** The numbers of delayed jobs that are due, and that are not. */
   readonly due: number;
+  readonly delayed: number;
 }
 
 interface NextJob {
@@ -63,8 +67,13 @@ export class Admin {
   /** Returns the sizes, and the times that show if anything drains the queue's jobs. */
   async overview(timeoutMs: number): Promise<QueueOverview> {
     const { names, consumers, clock } = this.#queue;
-    const standing = await this.#look("sizes", timeoutMs);
-    const { api, infos, subjects, later, due } = standing;
+    const api = await this.#queue.api("sizes", timeoutMs);
+    const [standing, dead, paused] = await Promise.all([
+      this.#look("sizes", timeoutMs, FEW_SUBJECTS),
+      api.streamInfo(names.dead),
+      isPaused(api, names),
+    ]);
+    const { infos, subjects, due, delayed } = standing;
     let ready = due;
     let held = 0;
     for (const consumer of consumers.all) {
@@ -74,14 +83,10 @@ export class Admin {
       const most = consumer.kind === "source" ? Infinity : (subjects.get(consumer.subject) ?? 0);
       held += Math.min(info?.num_ack_pending ?? 0, most);
     }
-    const [dead, paused, { oldestAt, dueAt }] = await Promise.all([
-      api.streamInfo(names.dead),
-      isPaused(api, names),
-      this.#nextJob(standing),
-    ]);
+    const { oldestAt, dueAt } = await this.#nextJob(standing);
     const sizes = {
       ready,
-      delayed: later.length - due,
+      delayed,
       held,
       dead: dead.state.messages,
       paused,
@@ -223,30 +228,26 @@ export class Admin {
     ]);
   }
 
-  async #look(verb: string, timeoutMs: number): Promise<Standing> {
+  async #look(verb: string, timeoutMs: number, most = Infinity): Promise<Standing> {
     const queue = this.#queue;
     const { names, consumers } = queue;
-    const session = await queue.link.session(verb, timeoutMs);
-    const api = new JetStreamApi(session, verb, timeoutMs);
-    const [below, normal, found] = await Promise.all([
-      api.subjects(names.jobs, `${names.subject}.>`),
-      api.subjects(names.jobs, names.subject),
-      Promise.all(consumers.all.map((consumer) => api.consumerInfo(consumer.stream, consumer.name))),
-    ]);
+    const api = await queue.api(verb, timeoutMs);
+    const { session } = api;
+    const [contents, listed] = await Promise.all([listContents(queue, api, most), api.consumers(names.jobs)]);
+    const { counts: subjects, later, unlisted } = contents;
     const infos = new Map<Consumer, ConsumerInfo>();
-    consumers.all.forEach((consumer, at) => {
-      const info = found[at];
+    const asking = consumers.all.map(async (consumer) => {
+      const { kind, stream, name, subject } = consumer;
+      let info = kind === "source" ? undefined : listed.find((one) => one.name === name);
+      // The list leaves out a consumer that has no leader.
+      if (kind === "source" || (session.isClustered && subjects.has(subject)))
+        info ??= await api.consumerInfo(stream, name);
       if (info !== undefined) infos.set(consumer, info);
     });
-    const subjects = new Map([...below, ...normal]);
-    const later = [...below.keys()]
-      .map((subject) => ({ subject, dueAt: parseLater(subject)?.dueAt }))
-      .filter((one): one is { subject: string; dueAt: number } => one.dueAt !== undefined)
-      .sort((a, b) => a.dueAt - b.dueAt);
-    if (later.length > 0) await queue.readClock(session, verb, timeoutMs);
-    const at = queue.clock.earliest(queue.now());
-    const due = later.filter((one) => one.dueAt <= at).length;
-    return { session, api, infos, subjects, later: later.map((one) => one.subject), due };
+    await Promise.all([...asking, later.length > 0 && queue.readClock(session, verb, timeoutMs)]);
+    const due = await countDue(names, api, contents, queue.clock.earliest(queue.now()));
+    const delayed = Math.max(0, later.length + unlisted - due);
+    return { session, api, infos, subjects, later: later.map((one) => one.subject), due, delayed };
   }
 
   /** Returns a consumer's messages, oldest first: those it has delivered (`held`) or not (`ready`). */

@@ -153,11 +153,41 @@ export class JetStreamApi {
     return unless(CONSUMER_NOT_FOUND, this.ask<ConsumerInfo>(`CONSUMER.INFO.${stream}.${consumer}`));
   }
 
-  /** Returns all subjects that match a filter, with the number of messages of each. */
-  async subjects(stream: string, filter: string): Promise<Map<string, number>> {
+  /** Returns how many subjects match a filter, without downloading them. */
+  async countSubjects(stream: string, filter: string): Promise<number> {
+    return (await this.streamInfo(stream, { subjects_filter: filter, offset: 2 ** 30 })).total ?? 0;
+  }
+
+  /**
+   * Returns about the last `most` subjects that match a filter, in alphabetical order.
+   *
+   * @param total how many probably match. Too high a guess costs another round trip.
+   */
+  async lastSubjects(
+    stream: string,
+    filter: string,
+    most: number,
+    total: number,
+  ): Promise<{ subjects: string[]; isCut: boolean }> {
+    const offset = Math.max(0, total - most);
+    const info = await this.streamInfo(stream, { subjects_filter: filter, offset });
+    const subjects = Object.keys(info.state.subjects ?? {}).sort();
+    const { total: found = 0 } = info;
+    const isEnough = subjects.length >= Math.min(found, most / 2) && offset + subjects.length >= found;
+    return isEnough
+      ? { subjects, isCut: subjects.length < found }
+      : this.lastSubjects(stream, filter, most, found);
+  }
+
+  /**
+   * Returns all subjects that match a filter, with the number of messages of each.
+   *
+   * @param first the first page, if the caller has it.
+   */
+  async subjects(stream: string, filter: string, first?: StreamInfo): Promise<Map<string, number>> {
     const found = new Map<string, number>();
-    for (;;) {
-      const info = await this.streamInfo(stream, { subjects_filter: filter, offset: found.size });
+    for (let info = first; ; info = undefined) {
+      info ??= await this.streamInfo(stream, { subjects_filter: filter, offset: found.size });
       const before = found.size;
       for (const [subject, count] of Object.entries(info.state.subjects ?? {})) found.set(subject, count);
       if (found.size === before || found.size >= (info.total ?? 0)) return found;

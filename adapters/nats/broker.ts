@@ -4,7 +4,14 @@
  * @module
  */
 
-import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
+import type {
+  Broker,
+  BrokerQueue,
+  Capability,
+  QueueOutlook,
+  QueueSettings,
+  SurveyedQueue,
+} from "../../src/broker.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
 import type { Diagnostics } from "../kit/core.ts";
 import { JetStreamApi } from "./api.ts";
@@ -20,6 +27,7 @@ import {
 } from "./options.ts";
 import { NatsQueue, QueueParts } from "./queue.ts";
 import { NatsQueueState } from "./queue_state.ts";
+import { surveyQueue } from "./survey.ts";
 
 const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "waits",
@@ -95,6 +103,15 @@ export class BaseNatsBroker implements Broker {
     const session = await this.#link.session("list queues", requestTimeoutMs);
     const api = new JetStreamApi(session, "list queues", requestTimeoutMs);
     return queuesAmong(await api.streamNames(), this.#options.prefix);
+  }
+
+  async survey(queues: readonly SurveyedQueue[], requestTimeoutMs: number): Promise<readonly QueueOutlook[]> {
+    const api = new JetStreamApi(
+      await this.#link.session("open", requestTimeoutMs),
+      "open",
+      requestTimeoutMs,
+    );
+    return Promise.all(queues.map((one) => surveyQueue(this.#partsOf(one.name).tracking, api, one)));
   }
 
   diagnostics(requestTimeoutMs: number): Diagnostics {

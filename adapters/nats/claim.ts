@@ -8,9 +8,10 @@ import type { ClaimReply, ClaimRequest } from "../../src/broker.ts";
 import { Chained } from "../kit/core.ts";
 import { LEVELS, type PerLevel, shareOut } from "../kit/levels.ts";
 import { JetStreamApi } from "./api.ts";
+import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
+import { MAX_MOVED, moveDueJobs } from "./delayed/move_due_jobs.ts";
 import type { PulledJob } from "./message.ts";
-import { moveDueJobs } from "./move_due_jobs.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type PullOwner, pull } from "./pull.ts";
 import type { NatsQueueState } from "./queue_state.ts";
@@ -52,6 +53,8 @@ export class NatsClaim extends Chained implements PullOwner {
   #isCounted = false;
   /** False once the stream has refused jobs that came due. */
   #canMove = true;
+  /** How often due jobs were moved. */
+  #moves = 0;
   readonly #isMove: boolean;
   readonly #lastReport: ReportedRoot;
   readonly #queue: NatsQueueState;
@@ -116,13 +119,18 @@ export class NatsClaim extends Chained implements PullOwner {
     let pauseMs = FIRST_PAUSE_MS;
     for (;;) {
       const session = await queue.link.session("claim", this.failAt - queue.now(), request.signal);
-      await queue.attach(session, timeoutMs);
+      const attaching = queue.attach(session, timeoutMs);
+      const { primary } = queue.consumers;
+      await (primary.seenOver === session
+        ? attaching
+        : allEnded([attaching, this.#ensure(session, primary)]));
       const { timetable, throttle, clock } = queue;
       timetable.root.keepFresh(session, timeoutMs);
       throttle.ledger.keepFresh(session, timeoutMs);
       if (timetable.root.value?.dueAt !== undefined && clock.isStale(queue.now()))
         await this.#readTimetable();
       const from = queue.now();
+      const isEmpty = pollsAgain && !queue.admission.expectsJobs && this.#isStreamEmpty(session);
       if (!this.isPaused && (await this.#pollWithinLimits(session))) return;
       if (this.#blockedMs() > 0) {
         // A claim that waits is notified when a limit is lifted. A claim that may not wait has to ask.
@@ -149,7 +157,7 @@ export class NatsClaim extends Chained implements PullOwner {
       const now = queue.now();
       // A claim that may not wait polls again if it was just notified of jobs.
       if (now + 1 >= this.#endsAt() && queue.consumers.onlyPrimary) {
-        if (!pollsAgain) return;
+        if (!pollsAgain || (await isEmpty)) return;
         pollsAgain = false;
         await sleepFor(SECOND_POLL_MS, queue.options.setTimer);
       } else if (now - from < pauseMs) {
@@ -157,6 +165,14 @@ export class NatsClaim extends Chained implements PullOwner {
         pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
       } else pauseMs = FIRST_PAUSE_MS;
     }
+  }
+
+  /** Travels beside a poll, and makes the second one needless. Never rejects. */
+  async #isStreamEmpty(session: NatsSession): Promise<boolean> {
+    const queue = this.#queue;
+    if (queue.source !== undefined || queue.subjectCount > 1) return false;
+    const info = await queue.describe(new JetStreamApi(session, "claim", this.timeoutMs)).catch(() => {});
+    return info?.state.messages === 0;
   }
 
   #isOver(): boolean {
@@ -225,11 +241,11 @@ export class NatsClaim extends Chained implements PullOwner {
   /** Pulls the jobs that an urgent signal lets past the rate. Returns true if any came. */
   async #pollUrgent(api: JetStreamApi): Promise<boolean> {
     const queue = this.#queue;
-    const { throttle, consumers, delayed } = queue;
+    const { throttle, consumers } = queue;
     await throttle.refresh(api);
     if (throttle.pauseLeftMs > 0) return false;
     try {
-      if (delayed.size > 0) await moveDueJobs(queue, this.#records, api.session, this.timeoutMs);
+      await this.#moveDueJobs(api.session);
     } catch {
       // The stream may be full. `#poll` reports that once the rate has room.
       this.#canMove = false;
@@ -268,7 +284,7 @@ export class NatsClaim extends Chained implements PullOwner {
       await queue.countJobs(new JetStreamApi(session, "claim", this.timeoutMs));
     }
     try {
-      while (delayed.size > 0 && (await moveDueJobs(queue, this.#records, session, this.timeoutMs))) {
+      while (delayed.nextDueAt < Infinity && (await this.#moveDueJobs(session))) {
         if (await this.#pullAll(session, max, 0)) return true;
       }
     } catch (error) {
@@ -331,9 +347,7 @@ export class NatsClaim extends Chained implements PullOwner {
 
   async #pull(session: NatsSession, consumer: Consumer, batch: number, waitMs: number): Promise<number> {
     const queue = this.#queue;
-    if (consumer.seenOver !== session) {
-      await this.#provisioning.ensureConsumer(session, consumer, this.failAt - queue.now());
-    }
+    if (consumer.seenOver !== session) await this.#ensure(session, consumer);
     const { maxBytes } = this.request;
     const request = { session, consumer, batch, waitMs };
     if (maxBytes === undefined) return (await pull(queue, this, request)).got;
@@ -350,10 +364,26 @@ export class NatsClaim extends Chained implements PullOwner {
     return first.got;
   }
 
+  #ensure(session: NatsSession, consumer: Consumer): Promise<void> {
+    return this.#provisioning.ensureConsumer(session, consumer, this.failAt - this.#queue.now());
+  }
+
+  /** Returns true if any job was due, and the claim had time to move it. */
+  async #moveDueJobs(session: NatsSession): Promise<boolean> {
+    const { request, timeoutMs } = this;
+    if (this.#moves > 0 && this.#queue.now() + timeoutMs / 2 > this.failAt) return false;
+    // A drain may end after this claim, so it moves more jobs only if the first ones cannot start.
+    const wanted = request.waitMs > 0 ? MAX_MOVED : request.max * 2 ** this.#moves;
+    const api = new JetStreamApi(session, "claim", timeoutMs);
+    const hasMoved = await moveDueJobs(this.#queue, this.#records, api, wanted);
+    if (hasMoved) this.#moves += 1;
+    return hasMoved;
+  }
+
   /** True if a delayed job is due well before a wait ends. */
   #isDueBy(until: number): boolean {
     const { clock, delayed } = this.#queue;
-    return delayed.size > 0 && (clock.isUnread || clock.surelyAt(delayed.nextDueAt) + 2 < until);
+    return delayed.nextDueAt < Infinity && (clock.isUnread || clock.surelyAt(delayed.nextDueAt) + 2 < until);
   }
 
   /** Resolves when jobs may start again, the claim's wait is over, or the claim or its connection ends. */

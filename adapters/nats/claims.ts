@@ -118,7 +118,7 @@ export class NatsClaims {
       await this.#readClock(claim.timeoutMs);
     }
     const { messages } = claim;
-    this.#tracking.sweeper.startIfDue(claim.timeoutMs);
+    this.#tracking.sweeper.startIfDue(claim.timeoutMs, queue.leaseMs);
     const { value, isStale } = queue.signalsPlainJobs;
     if (value || isStale) for (const message of messages) message.mayHaveSignals = true;
     if (messages.some(needsAdmission)) {

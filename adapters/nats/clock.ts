@@ -1,7 +1,7 @@
 /**
  * Estimates the server's clock, which decides when a delayed job is due. A worker's own clock is never sent.
  *
- * A message that was stored between two moments has the server's time, so the difference is known within the
+ * A stream's description or a stored message has the server's time, so the difference is known within the
  * round trip. Each use takes the limit that makes a job late rather than early.
  *
  * @module
@@ -27,10 +27,12 @@ export class ServerClock {
   }
 
   /**
-   * Call when a message was stored at `storedAt`, in Unix milliseconds of the server, between `from` and `to`
-   * on our clock.
+   * Call when the server had the time `storedAt`, in Unix milliseconds, between `from` and `to`
+   * on our clock. A valid estimate stays if it agrees with that and is more exact.
    */
   read(from: number, to: number, storedAt: number): void {
+    const agrees = storedAt - to <= this.#most && this.#least <= storedAt + 1 - from;
+    if (agrees && !this.isStale(to) && this.#most - this.#least < to + 1 - from) return;
     // The server's time is rounded down to whole milliseconds.
     this.#most = storedAt + 1 - from;
     this.#least = storedAt - to;

@@ -7,8 +7,9 @@
  */
 import type { ConsumerConfig, StorageType, StreamConfig } from "nats.ws";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../kit/core.ts";
+import { SHORT_TAILS, SORTED_TAILS } from "./delayed/subjects.ts";
 import { nats } from "./library.ts";
-import type { QueueNames } from "./names.ts";
+import { lineTail, type QueueNames } from "./names.ts";
 
 export const NS_PER_MS = 1_000_000;
 
@@ -31,14 +32,20 @@ interface Wishes {
  * level.
  */
 function jobsSubjects({ subject }: QueueNames): string[] {
-  return ["", ".high", ".low", ".returned.*", ".later.*.*.*", ".state.*"].map((tail) => subject + tail);
+  return ["", ".high", ".low", ".returned.*", SHORT_TAILS, ".state.*"].map((tail) => subject + tail);
+}
+
+/** Returns the subjects that a stream of 0.6.0 or earlier lacks. It works without them, except for keys. */
+export function missingSubjects(present: readonly string[], { subject }: QueueNames): string[] {
+  if (present.includes(`${subject}.>`)) return [];
+  return [subject + SORTED_TAILS, subject + lineTail()].filter((one) => !present.includes(one));
 }
 
 /** The stream that holds a queue's jobs. It is a work queue, so an ack deletes the message. */
 export function jobsStream(names: QueueNames, dedupeWindowMs: number, wishes: Wishes): NewStream {
   return {
     name: names.jobs,
-    subjects: jobsSubjects(names),
+    subjects: [...jobsSubjects(names), ...missingSubjects([], names)],
     retention: nats.RetentionPolicy.Workqueue,
     storage: wishes.storage as StorageType,
     num_replicas: wishes.replicas,

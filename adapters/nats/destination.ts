@@ -10,7 +10,7 @@ import { asciiJson, HEADER, type HeaderList, headerBytes, ownHeaders, savedHeade
 import { identifyDelivered, type Location } from "./identity.ts";
 import type { HeldDelivery } from "./leases.ts";
 import { placeInLevel } from "./message.ts";
-import { laterTail, levelTail, returnedTail } from "./names.ts";
+import { levelTail, returnedTail } from "./names.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 
 /** The server refuses headers of 64 KiB. */
@@ -37,7 +37,7 @@ export function destinationOf(
   { failures, turn }: { readonly failures?: string | undefined; readonly turn?: number },
 ): MoveDestination {
   const { id, enqueuedAt } = held.delivery;
-  const place = placeFor(queue, held, verdict);
+  const place = placeFor(queue, held, verdict, turn !== undefined);
   const headers: HeaderList = [
     // A killed server may give two deliveries the same count. Without the turn, it would drop the second copy
     // as a duplicate.
@@ -76,6 +76,7 @@ function placeFor(
   queue: NatsQueueState,
   { delivery, message }: HeldDelivery,
   verdict: Verdict,
+  isTracked: boolean,
 ): MoveDestination {
   const { names, clock } = queue;
   const { priority, attempt, suspect } = delivery;
@@ -108,7 +109,8 @@ function placeFor(
       const delayMs = Math.ceil(verdict.delayMs);
       if (!(delayMs > 0)) return inJobs(levelTail(level), attempts);
       const unique = `m${message.info.streamSequence}-${message.info.delivered}-${kind}`;
-      return inJobs(laterTail(clock.latest(queue.now()) + delayMs, level, unique), attempts, [
+      const dueAt = clock.latest(queue.now()) + delayMs;
+      return inJobs(queue.laterTail({ dueAt, level }, unique, isTracked), attempts, [
         HEADER.delay,
         String(delayMs),
       ]);

@@ -22,7 +22,7 @@ import {
   toNats,
 } from "./envelope.ts";
 import { freedMessageId, hasFreedIds } from "./freed_ids.ts";
-import { laterTail, levelTail } from "./names.ts";
+import { levelTail } from "./names.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type PubAck, type Publication, tryPublish } from "./publish.ts";
 import type { NatsQueueState } from "./queue_state.ts";
@@ -149,8 +149,9 @@ function addressed(
   if (!(job.delayMs > 0)) return { subject: names.subject + levelTail(level), headers };
   const dueAt = clock.latest(queue.now()) + Math.ceil(job.delayMs);
   headers.push([HEADER.delay, String(Math.ceil(job.delayMs))]);
-  const unique = queue.options.random().toString(36).slice(2, 12) + at.toString(36);
-  return { subject: names.subject + laterTail(dueAt, level, unique), headers };
+  // Counts down like the due time, so that the jobs of a request keep their order.
+  const unique = (36 ** 3 - 1 - at).toString(36) + queue.options.random().toString(36).slice(2, 12);
+  return { subject: names.subject + queue.laterTail({ dueAt, level }, unique, isTracked), headers };
 }
 
 /**

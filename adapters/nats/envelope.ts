@@ -143,6 +143,12 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
   };
 }
 
+/** Shows the subject of a source's message in a header. Characters outside ASCII are percent-encoded. */
+export function withSubject(envelope: Envelope, subject: string): Envelope {
+  const value = subject.replace(/[^ -~]+/g, encodeURIComponent);
+  return { ...envelope, headers: { ...envelope.headers, "source-subject": value } };
+}
+
 export function savedHeaders(saved: string | undefined): HeaderList {
   return saved === undefined ? [] : [[HEADER.saved, toBase64(new TextEncoder().encode(saved))]];
 }

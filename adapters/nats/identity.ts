@@ -5,9 +5,10 @@
  * @module
  */
 import type { StoredMessage } from "./api.ts";
+import { parseLater } from "./delayed/subjects.ts";
 import { type Envelope, readEnvelope } from "./envelope.ts";
 import { type PulledJob, storedMs } from "./message.ts";
-import { parseLater, type QueueNames } from "./names.ts";
+import type { QueueNames } from "./names.ts";
 
 /** Where a message is stored. */
 export interface Location {

@@ -6,7 +6,7 @@
 import type { Msg } from "nats.ws";
 import type { RawBody, Signal } from "../../src/broker.ts";
 import type { Consumer } from "./consumers.ts";
-import { type Envelope, readEnvelope } from "./envelope.ts";
+import { type Envelope, readEnvelope, withSubject } from "./envelope.ts";
 import type { NatsSession } from "./session.ts";
 
 /** A delivered message as a job. It does not keep the received bytes in memory. */
@@ -49,7 +49,8 @@ export function readPulledJob(consumer: Consumer, message: Msg, sentAt: number):
   const { reply } = message;
   const info = reply === undefined ? undefined : parseAckSubject(reply);
   if (reply === undefined || info === undefined) return undefined;
-  const envelope = readEnvelope(headersOf(message));
+  const read = readEnvelope(headersOf(message));
+  const envelope = consumer.kind === "source" ? withSubject(read, message.subject) : read;
   return {
     consumer,
     reply,

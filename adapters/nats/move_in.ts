@@ -12,7 +12,7 @@ import { allEnded, publishMessage } from "./batched.ts";
 import { type MoveDestination, withFailures } from "./destination.ts";
 import { asciiJson, HEADER, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
 import { locationOf, newUid } from "./identity.ts";
-import { laterTail, levelTail, type QueueNames } from "./names.ts";
+import { levelTail } from "./names.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 import { isPlainText } from "./tracking/holding.ts";
 import { hasTies, type JobRecord, jobRecordKey, startedWith, untracked } from "./tracking/record.ts";
@@ -33,7 +33,7 @@ export async function moveIn(
   const older = await allEnded(jobs.map((job) => (job.dedupe ? results.entriesOf(api, job.id) : [])));
   const arriving = jobs.map(async (job, at) => {
     const entry = entries[at];
-    const { stream, subject, headers } = placeOf(names, job, `${id}/${at}`, now);
+    const { stream, subject, headers } = placeOf(queue, job, `${id}/${at}`, now, entry !== undefined);
     const all: HeaderList = entry
       ? [...headers, [HEADER.uid, entry.value.uid], [HEADER.turn, "0"]]
       : withFailures(headers, job.saved, queue.maxMessageBytes - byteLength(job.body));
@@ -73,7 +73,14 @@ async function prepare(
   return store.update<JobRecord>(api, jobRecordKey(record), (stored) => (stored ? undefined : record), null);
 }
 
-function placeOf(names: QueueNames, job: MovedJob, name: string, now: number): MoveDestination {
+function placeOf(
+  queue: NatsQueueState,
+  job: MovedJob,
+  name: string,
+  now: number,
+  isTracked: boolean,
+): MoveDestination {
+  const { names } = queue;
   const { priority, attempts, enqueuedAt, dueAt = 0, diedAt, error = "" } = job;
   const level = levelOf(priority);
   const headers: HeaderList = [
@@ -89,6 +96,7 @@ function placeOf(names: QueueNames, job: MovedJob, name: string, now: number): M
       subject: names.deadSubject,
       headers: [...headers, [HEADER.priority, priority], [HEADER.error, asciiJson(error)]],
     };
-  const tail = dueAt > now ? laterTail(dueAt, level, name.replace("/", "-")) : levelTail(level);
+  const tail =
+    dueAt > now ? queue.laterTail({ dueAt, level }, name.replace("/", "-"), isTracked) : levelTail(level);
   return { stream: names.jobs, subject: names.subject + tail, headers };
 }

@@ -14,6 +14,7 @@ import { deadLetters } from "./admin.ts";
 import type { JetStreamApi, StoredMessage } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import { MOVE_LEASE } from "./claim.ts";
+import { listContents } from "./contents.ts";
 import { type Identity, identifyDelivered, identifyStored } from "./identity.ts";
 import { peeked } from "./peeked.ts";
 import { isPaused, type NatsQueueState } from "./queue_state.ts";
@@ -104,8 +105,11 @@ export class Moving {
   /** Returns delayed jobs, or else dead letters. */
   async #parked(api: JetStreamApi, limit: number): Promise<Open | undefined> {
     const { names } = this.#state;
-    const later = [...(await api.subjects(names.jobs, `${names.subject}.later.>`)).keys()].sort();
-    const delayed = await api.newest(names.jobs, later.slice(0, limit));
+    const { later } = await listContents(this.#state, api, Infinity);
+    const delayed = await api.newest(
+      names.jobs,
+      later.slice(0, limit).map(({ subject }) => subject),
+    );
     const found = delayed.filter((one) => one !== undefined);
     if (found.length > 0) return this.#ofStored(api, names.jobs, found);
     for await (const page of deadLetters(api, names.dead)) {

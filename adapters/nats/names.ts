@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { Priority } from "../../src/broker.ts";
-import { type Level, levelOf, priorityOf } from "../kit/levels.ts";
+import { type Level, priorityOf } from "../kit/levels.ts";
 
 export const DEFAULT_PREFIX = "EDDY";
 
@@ -74,30 +73,12 @@ export function urgentTail(level: Level): string {
   return `.returned.urgent_${priorityOf(level)}`;
 }
 
+/** Returns the end of the subject for the jobs that wait for a key's turn. Without a key, it matches all. */
+export function lineTail(key?: string): string {
+  return `.keys.${key === undefined ? "*" : toToken(key)}.line`;
+}
+
 /** The end of the subject that says whether the queue is paused. */
 export const PAUSED_TAIL = ".state.paused";
 /** The end of the subject for the message that has the server's time. */
 export const CLOCK_TAIL = ".state.clock";
-
-const LATER = /\.later\.(\d{13,16})\.(high|normal|low)\.[^.]+$/;
-
-/**
- * Returns the end of the subject for a delayed job. `unique` distinguishes jobs that are due at the same
- * time.
- */
-export function laterTail(dueAt: number, level: Level, unique: string): string {
-  return `.later.${String(dueAt).padStart(13, "0")}.${priorityOf(level)}.${unique}`;
-}
-
-interface LaterSubject {
-  /** Unix milliseconds of the server's clock. */
-  readonly dueAt: number;
-  readonly level: Level;
-}
-
-/** Returns when a delayed job is due, and its level. Undefined for other subjects. */
-export function parseLater(subject: string): LaterSubject | undefined {
-  const match = LATER.exec(subject);
-  if (match === null) return undefined;
-  return { dueAt: Number(match[1]), level: levelOf(match[2] as Priority) };
-}

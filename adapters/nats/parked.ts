@@ -7,9 +7,10 @@
 import { type Level, levelOf } from "../kit/levels.ts";
 import type { JetStreamApi, StoredMessage } from "./api.ts";
 import { getMessage, publishMessage, removeMessage } from "./batched.ts";
+import { parseLater } from "./delayed/subjects.ts";
 import { HEADER, ownHeaders, priorityIn, readEnvelope, savedHeaders, toNats } from "./envelope.ts";
 import { locationOf, uidOf } from "./identity.ts";
-import { CLOCK_TAIL, levelTail, parseLater, type QueueNames, urgentTail } from "./names.ts";
+import { CLOCK_TAIL, levelTail, type QueueNames, urgentTail } from "./names.ts";
 import { type Publication, tryPublish } from "./publish.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 

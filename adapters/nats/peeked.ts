@@ -6,9 +6,9 @@
 import type { JobState, PeekedJob } from "../../src/broker.ts";
 import { priorityOf } from "../kit/levels.ts";
 import type { StoredMessage } from "./api.ts";
+import { parseLater } from "./delayed/subjects.ts";
 import { priorityIn, readEnvelope } from "./envelope.ts";
 import { rawBodyOf } from "./message.ts";
-import { parseLater } from "./names.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 import type { JobRecord } from "./tracking/record.ts";
 

@@ -28,6 +28,7 @@ import {
   jobsObjection,
   jobsStream,
   limitsWithin,
+  missingSubjects,
   type NewStream,
   NO_LIMITS,
   streamObjection,
@@ -91,19 +92,23 @@ export class Provisioning {
     const memory = options.storage === "memory";
     const makes = settings.create !== false;
     if (makes) this.#opened = settings;
-    const [jobs, dead] = await Promise.all([
+    const [jobs, dead, consumers = []] = await Promise.all([
       this.#stream(api, jobsStream(names, settings.dedupeWindowMs, options), makes, (config) =>
         jobsObjection(config, names, memory),
       ),
       this.#stream(api, deadStream(names, options), makes, (config) => deadObjection(config, names, memory)),
+      unless(STREAM_NOT_FOUND, api.consumers(names.jobs)),
     ]);
     if (makes) this.#checkReplicas([jobs, dead]);
     this.window.read(makes ? await this.window.adjust(api, jobs, settings.dedupeWindowMs, opener) : jobs);
+    queue.hasNewSubjects = missingSubjects(jobs.subjects, names).length === 0;
+    // A worker needs no permission for this.
+    if (makes && opener === "worker") await this.addSubjects(api).catch(() => {});
     const largest = Math.min(session.maxPayload, sizeLimit(jobs));
     queue.maxMessageBytes = largest;
     queue.maxBodyBytes = Math.max(1, largest - HEADER_ROOM);
     const configs: ConsumerConfig[] = [];
-    for (const { name, config } of await api.consumers(names.jobs)) {
+    for (const { name, config } of consumers) {
       const consumer = queue.consumers.all.find((one) => one.kind !== "source" && one.name === name);
       if (consumer === undefined) continue;
       this.#check(consumer, config, settings);
@@ -114,10 +119,25 @@ export class Provisioning {
     if (source !== undefined) {
       const config = await this.#checkSource(api, settings);
       this.#mostLeaseMs = ackWaitMs(config);
+      if (opener === "worker" && config.max_ack_pending === 1) {
+        queue.link.warn(
+          `The consumer ${source.consumer} of the stream ${source.stream} has max_ack_pending 1, but a retried or released job of queue ${queue.name} leaves that stream, so later jobs overtake it. For strict order, retry inside the handler, or enqueue jobs with a key and set limits.perKey.ordered`,
+        );
+      }
       configs.push(config);
     }
     queue.limits = configs.reduce(limitsWithin, session.isClustered ? CLUSTER_LIMITS : NO_LIMITS);
     this.#isOpen ||= makes;
+  }
+
+  /** Adds the subjects that the stream of an earlier release lacks. */
+  async addSubjects(api: JetStreamApi): Promise<void> {
+    const queue = this.#queue;
+    if (queue.hasNewSubjects) return;
+    const { config } = await queue.describe(api);
+    const subjects = [...config.subjects, ...missingSubjects(config.subjects, queue.names)];
+    if (!queue.hasNewSubjects) await api.ask(`STREAM.UPDATE.${config.name}`, { ...config, subjects });
+    queue.hasNewSubjects = true;
   }
 
   /** Eddy cannot lower an `ack_wait`, because another worker may hold jobs that rely on it. */
@@ -288,7 +308,8 @@ export class Provisioning {
   }
 
   async #find(api: JetStreamApi, stream: string): Promise<StreamConfig | undefined> {
-    return (await unless(STREAM_NOT_FOUND, api.streamInfo(stream)))?.config;
+    const asking = stream === this.#queue.names.jobs ? this.#queue.describe(api) : api.streamInfo(stream);
+    return (await unless(STREAM_NOT_FOUND, asking))?.config;
   }
 
   async #create(api: JetStreamApi, wanted: NewStream): Promise<StreamConfig> {

@@ -109,12 +109,9 @@ export class NatsQueue implements BrokerQueue {
     const { rules } = this.#settings;
     const { queue, provisioning, tracking } = this.#parts;
     const opening = provisioning.open(this.#settings);
-    // The first enqueue with an id would otherwise need a round trip for this.
-    const asking = this.#api("open").then((api) => tracking.takenIds.mayExist(api));
-    await Promise.all([
-      rules ? queue.throttle.setRules(rules, opening, this.#timeoutMs) : opening,
-      asking.catch(() => {}),
-    ]);
+    if (rules) return queue.throttle.setRules(rules, opening, this.#timeoutMs);
+    const asking = this.#api("open").then((api) => tracking.takenIds.lookAhead(api));
+    await Promise.all([opening, asking.catch(() => {})]);
   }
 
   async enqueue(requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {

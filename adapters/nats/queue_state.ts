@@ -4,15 +4,17 @@
  * @module
  */
 
-import type { Subscription } from "nats.ws";
+import type { StreamInfo, Subscription } from "nats.ws";
 import { BrokerError, Chain, Chained } from "../kit/core.ts";
 import type { PerLevel } from "../kit/levels.ts";
-import { JetStreamApi } from "./api.ts";
+import { JetStreamApi, STREAM_NOT_FOUND, unless } from "./api.ts";
 import { batched } from "./batched.ts";
 import { ServerClock } from "./clock.ts";
-import { type ConsumerLimits, NO_LIMITS } from "./config.ts";
+import { type ConsumerLimits, missingSubjects, NO_LIMITS } from "./config.ts";
 import { Consumers } from "./consumers.ts";
-import { DelayedJobs } from "./delayed_jobs.ts";
+import { listContents } from "./contents.ts";
+import { DelayedJobs } from "./delayed/known_jobs.ts";
+import { type DueTime, laterTail } from "./delayed/subjects.ts";
 import { HEADER, toNats } from "./envelope.ts";
 import { NatsLeases } from "./leases.ts";
 import { Admission } from "./limits/admission.ts";
@@ -63,6 +65,10 @@ export class NatsQueueState {
   /** How often each waiting level was passed over since it last gave a job. */
   passedOver: Readonly<PerLevel<number>> = [0, 0, 0];
   paused = false;
+  /** The number of subjects with messages when the stream was last described. */
+  subjectCount = 0;
+  /** False for a stream that has `missingSubjects`. */
+  hasNewSubjects = false;
   #session: NatsSession | undefined;
   #attached = Promise.resolve();
   #heardOver: NatsSession | undefined;
@@ -142,13 +148,33 @@ export class NatsQueueState {
     this.consumers.forget();
     this.delayed.clear();
     this.#hear(session, timeoutMs);
-    const { names } = this;
     const api = new JetStreamApi(session, "claim", timeoutMs);
-    await Promise.all([this.#askPaused(api), ...this.#watched.map((one) => one.read(api))]);
-    for (const subject of (await api.subjects(names.jobs, `${names.subject}.later.>`)).keys()) {
-      this.delayed.add(subject);
-    }
-    await this.countJobs(api);
+    const [contents] = await Promise.all([
+      listContents(this, api, this.delayed.toList),
+      this.#askPaused(api),
+      ...this.#watched.map((one) => one.read(api)),
+    ]);
+    this.delayed.learn(contents);
+    // Jobs that were reported during the listing still count.
+    for (const consumer of this.consumers.all) consumer.ready ||= contents.counts.has(consumer.subject);
+  }
+
+  /** Describes the jobs' stream. From nats-server 2.10 on, that also reads the server's clock. */
+  async describe(api: JetStreamApi, filter?: string): Promise<StreamInfo> {
+    const sentAt = this.now();
+    const info = await api.streamInfo(
+      this.names.jobs,
+      filter === undefined ? {} : { subjects_filter: filter },
+    );
+    this.subjectCount = info.state.num_subjects ?? 0;
+    this.hasNewSubjects = missingSubjects(info.config.subjects ?? [], this.names).length === 0;
+    if (info.ts) this.clock.read(sentAt, this.now(), Date.parse(info.ts));
+    return info;
+  }
+
+  /** Returns the end of the subject for a delayed job, in a form that the stream takes. */
+  laterTail(time: DueTime, unique: string, isTracked = false): string {
+    return laterTail(time, unique, this.hasNewSubjects ? (isTracked ? "tracked" : "plain") : undefined);
   }
 
   /** Call when a scratch queue is deleted. A plan may allow only 100 subscriptions. */
@@ -212,8 +238,10 @@ export class NatsQueueState {
    */
   async readClock(session: NatsSession, verb: string, timeoutMs: number): Promise<void> {
     if (!this.clock.isStale(this.now())) return;
-    const subject = this.names.subject + CLOCK_TAIL;
     const api = new JetStreamApi(session, verb, timeoutMs);
+    // Without a stream, the message below fails with the right error.
+    if (!session.isOlderThan("2.10") && (await unless(STREAM_NOT_FOUND, this.describe(api)))?.ts) return;
+    const subject = this.names.subject + CLOCK_TAIL;
     const sentAt = this.now();
     const headers = toNats([[HEADER.rollup, "sub"]]);
     // This fails if the stream is full. The message from last time would give an old time.

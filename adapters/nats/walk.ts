@@ -20,6 +20,10 @@ export async function* walk(
   const next = (seq: number): Promise<StoredMessage | undefined> =>
     getMessage(api, stream, { seq, next_by_subj: filter });
   let first = await next(from);
+  if (first === undefined) return;
+  // Most callers need only this one.
+  yield [first];
+  first = await next(first.sequence + 1);
   for (let lanes = 1; first !== undefined; ) {
     const page = [first];
     const start: number = first.sequence + 1;

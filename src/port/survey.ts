@@ -1,6 +1,6 @@
 /**
  * The part of the port that tells which of many queues have work, in one request. A drain opens only those.
- * It is worth implementing if the broker bills each command or statement.
+ * It is worth implementing if the broker bills each command, or if opening a queue takes many.
  *
  * @module
  */

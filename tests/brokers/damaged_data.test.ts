@@ -6,6 +6,7 @@ import "../support/nats_library.ts";
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { bytes, job } from "../../adapters/conformance/steps.ts";
+import { parseLater } from "../../adapters/nats/delayed/subjects.ts";
 import {
   asciiJson,
   decodeHeaders,
@@ -15,7 +16,6 @@ import {
   toNats,
 } from "../../adapters/nats/envelope.ts";
 import { parseAckSubject, rawBodyOf } from "../../adapters/nats/message.ts";
-import { parseLater } from "../../adapters/nats/names.ts";
 import { harmlessPartOf } from "../../adapters/redis/errors.ts";
 import { readPeeked } from "../../adapters/redis/peek.ts";
 import { newRecord, readRecord } from "../../adapters/redis/record.ts";

@@ -9,15 +9,9 @@ import fc from "fast-check";
 import { claim, counts, job, put, settle } from "../../adapters/conformance/steps.ts";
 import * as kit from "../../adapters/kit/mod.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
+import { laterTail } from "../../adapters/nats/delayed/subjects.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import {
-  CLOCK_TAIL,
-  laterTail,
-  levelTail,
-  PAUSED_TAIL,
-  queueNamesOf,
-  returnedTail,
-} from "../../adapters/nats/names.ts";
+import { CLOCK_TAIL, levelTail, PAUSED_TAIL, queueNamesOf, returnedTail } from "../../adapters/nats/names.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
 import { JsonFile, JsonFileBroker } from "../../examples/json_file_broker.ts";
 import { DurableObjectBroker } from "../../runtimes/workers/objects/broker.ts";
@@ -150,7 +144,7 @@ describe("two queues", () => {
         expect(new Set(streams).size).toBe(4);
         for (const stream of streams) expect(stream).toMatch(/^[A-Za-z0-9_~:-]{1,255}$/);
         const tails = [levelTail(0), levelTail(1), levelTail(2), returnedTail(0), PAUSED_TAIL, CLOCK_TAIL];
-        const subjects = [...tails, laterTail(1_700_000_000_000, 1, "u")].map(
+        const subjects = [...tails, laterTail({ dueAt: 1_700_000_000_000, level: 1 }, "u")].map(
           (tail) => theirs.subject + tail,
         );
         subjects.push(theirs.deadSubject, `${theirs.news}.high`);

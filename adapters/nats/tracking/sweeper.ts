@@ -45,14 +45,14 @@ export class Sweeper {
   }
 
   /** Starts a sweep in the background, if one is due. After a failure, the next one does its work. */
-  startIfDue(timeoutMs: number): void {
+  startIfDue(timeoutMs: number, leaseMs: number): void {
     const { queue } = this.#deps;
     if (!queue.store.exists || this.#sweeping !== undefined || queue.now() < this.#nextAt) return;
     this.#nextAt = queue.now() + EVERY_MS;
     const end = (): void => {
       this.#sweeping = undefined;
     };
-    const ageMs = Math.max(LEAST_AGE_MS, 2 * queue.leaseMs);
+    const ageMs = Math.max(LEAST_AGE_MS, 2 * leaseMs);
     this.#sweeping = queue
       .api("claim", timeoutMs)
       .then((api) => this.sweep(api, ageMs))

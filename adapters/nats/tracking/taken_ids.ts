@@ -41,10 +41,17 @@ export class TakenIds {
     return this.#known.hasRecords;
   }
 
-  async #hasRecords(api: JetStreamApi): Promise<boolean> {
+  /** Call while the queue opens. That usually saves the first enqueue with an id a round trip. */
+  async lookAhead(api: JetStreamApi): Promise<void> {
     const { store } = this.#queue;
-    if (await store.has(api, `${JOB}.>`)) return true;
-    return store.exists && ((await store.has(api, "done.*")) || store.has(api, "ended.*"));
+    const at = this.#queue.now();
+    const hasRecords = await store.has(api, `${JOB}.>`);
+    if (hasRecords || !store.exists) this.#known = { session: api.session, at, hasRecords };
+  }
+
+  async #hasRecords(api: JetStreamApi): Promise<boolean> {
+    const asking = [`${JOB}.>`, "done.*", "ended.*"].map((filter) => this.#queue.store.has(api, filter));
+    return (await Promise.all(asking)).includes(true);
   }
 
   /** Returns the jobs whose id belongs to another job that has not ended, or to a dead letter that keeps it. */

@@ -77,7 +77,7 @@ export type ConsumerObjectClass<Env> = new (
  * The storage key of the consumer's state: `true`, `false` after a `stop`, and absent before the first start.
  */
 const ON = "eddy:on";
-/** The longest pause on a broker with `survey`. It keeps an idle consumer below ten commands a minute. */
+/** The longest pause on a broker that bills its commands. An idle consumer sends under ten a minute. */
 const BILLED_GAP_MS = 30_000;
 
 /**
@@ -164,7 +164,7 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
 
     #adaptTo(broker: Broker): void {
       this.#hasConnected = true;
-      if (broker.survey === undefined) return;
+      if (broker.survey === undefined || broker.capabilities.has("waits")) return;
       this.#idle = growingGaps(options.idleMs ?? {}, BILLED_GAP_MS);
       // The runtime evicts an object during a long pause. That is no reason for short ones.
       this.#idle.end();

@@ -137,16 +137,14 @@ async function sizesOf(
   // Each queue may need two requests, because the broker may have forgotten its script.
   if (!supports(broker, "sizes") || !budget.requests.has(budget.isRemote ? 2 * queues.length : 0))
     return undefined;
-  const sizes: QueueSizes[] = [];
+  const { leftMs } = budget.time;
+  if (leftMs <= 0 || !brokerQueues.every((queue) => offers(queue, "sizes"))) return undefined;
+  const asking = brokerQueues.map(async (queue, index) => {
+    const timeoutMs = queues[index]?.options.settings.requestTimeoutMs ?? leftMs;
+    return withDeadline(platform, Math.min(timeoutMs, leftMs), broker.name, "sizes", queue.sizes());
+  });
   try {
-    for (const [index, queue] of brokerQueues.entries()) {
-      const leftMs = budget.time.leftMs;
-      if (leftMs <= 0 || !offers(queue, "sizes")) return undefined;
-      const timeoutMs = queues[index]?.options.settings.requestTimeoutMs ?? leftMs;
-      const asked = queue.sizes();
-      sizes.push(await withDeadline(platform, Math.min(timeoutMs, leftMs), broker.name, "sizes", asked));
-    }
-    return sizes;
+    return await Promise.all(asking);
   } catch {
     // The drain has not failed. Only the number of jobs left is unknown.
     return undefined;

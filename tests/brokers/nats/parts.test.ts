@@ -5,7 +5,8 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { ServerClock } from "../../../adapters/nats/clock.ts";
 import { Consumer } from "../../../adapters/nats/consumers.ts";
-import { DelayedJobs } from "../../../adapters/nats/delayed_jobs.ts";
+import { DelayedJobs } from "../../../adapters/nats/delayed/known_jobs.ts";
+import { laterTail, parseLater } from "../../../adapters/nats/delayed/subjects.ts";
 import {
   asciiJson,
   decodeHeaders,
@@ -23,7 +24,7 @@ import {
   receivedDeliveries,
   storedMs,
 } from "../../../adapters/nats/message.ts";
-import { laterTail, parseLater, queueNamesOf } from "../../../adapters/nats/names.ts";
+import { queueNamesOf } from "../../../adapters/nats/names.ts";
 
 /** Returns headers as they arrive. */
 const sent = (list: HeaderList) => decodeHeaders(new TextEncoder().encode(String(toNats(list))));
@@ -132,7 +133,7 @@ describe("names", () => {
 
   test("of delayed jobs contain the due time and the level", () => {
     for (const level of [0, 1, 2] as const) {
-      const subject = `eddy.jobs.q${laterTail(1_796_006_971_833, level, "a1")}`;
+      const subject = `eddy.jobs.q${laterTail({ dueAt: 1_796_006_971_833, level }, "a1")}`;
       expect(parseLater(subject)).toEqual({ dueAt: 1_796_006_971_833, level });
     }
     for (const other of ["eddy.jobs.q", "eddy.jobs.q.high", "eddy.jobs.q.later.x.high.a"]) {
@@ -147,7 +148,7 @@ test("due jobs come earliest first, each once", () => {
       const index = new DelayedJobs();
       const base = 1_796_006_971_000;
       times.forEach((time, i) => {
-        index.add(`q${laterTail(base + time, 1, `u${i}`)}`);
+        index.add(`q${laterTail({ dueAt: base + time, level: 1 }, `u${i}`)}`);
       });
       const taken: number[] = [];
       for (;;) {
