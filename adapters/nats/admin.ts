@@ -15,8 +15,10 @@ import { countDue, FEW_SUBJECTS, listContents } from "./contents.ts";
 import { parseLater } from "./delayed/subjects.ts";
 import { type Envelope, HEADER, readEnvelope, toNats } from "./envelope.ts";
 import { identifyStored } from "./identity.ts";
+import { countLines, readLine } from "./keys/line.ts";
+import { countStopping } from "./keys/stopping.ts";
 import type { PulledJob } from "./message.ts";
-import { PAUSED_TAIL } from "./names.ts";
+import { lineTail, PAUSED_TAIL } from "./names.ts";
 import { hasTurn, readyCopy } from "./parked.ts";
 import { peeked, withRecord } from "./peeked.ts";
 import { publish } from "./publish.ts";
@@ -27,6 +29,7 @@ import { sleepFor } from "./sleep.ts";
 import { clearJobs } from "./tracking/clearing.ts";
 import { type JobRecord, jobRecordKey } from "./tracking/record.ts";
 import type { Tracking } from "./tracking/tracking.ts";
+import { walk } from "./walk.ts";
 
 /** The number of messages that are requested or removed at a time. */
 const AT_ONCE = 256;
@@ -45,6 +48,8 @@ interface Standing {
   /** The numbers of delayed jobs that are due, and that are not. */
   readonly due: number;
   readonly delayed: number;
+  /** The number of jobs that wait for their key's turn. */
+  readonly waiting: number;
 }
 
 interface NextJob {
@@ -66,15 +71,15 @@ export class Admin {
 
   /** Returns the sizes, and the times that show if anything drains the queue's jobs. */
   async overview(timeoutMs: number): Promise<QueueOverview> {
-    const { names, consumers, clock } = this.#queue;
+    const { names, consumers, clock, throttle } = this.#queue;
     const api = await this.#queue.api("sizes", timeoutMs);
     const [standing, dead, paused] = await Promise.all([
       this.#look("sizes", timeoutMs, FEW_SUBJECTS),
       api.streamInfo(names.dead),
       isPaused(api, names),
     ]);
-    const { infos, subjects, due, delayed } = standing;
-    let ready = due;
+    const { infos, subjects, due, delayed, waiting } = standing;
+    let ready = due + waiting;
     let held = 0;
     for (const consumer of consumers.all) {
       const info = infos.get(consumer);
@@ -83,14 +88,18 @@ export class Admin {
       const most = consumer.kind === "source" ? Infinity : (subjects.get(consumer.subject) ?? 0);
       held += Math.min(info?.num_ack_pending ?? 0, most);
     }
-    const { oldestAt, dueAt } = await this.#nextJob(standing);
+    const [{ oldestAt, dueAt }, stopping] = await Promise.all([
+      this.#nextJob(standing),
+      held > 0 && throttle.ledger.value?.perKey ? countStopping(this.#queue, api) : 0,
+    ]);
     const sizes = {
       ready,
       delayed,
-      held,
+      held: Math.max(0, held - stopping),
       dead: dead.state.messages,
       paused,
       ...(oldestAt !== undefined && { oldestAt }),
+      ...(waiting > 0 && { waiting }),
     };
     // The library declares a number, but the server sends a text. It forgets the time when it restarts.
     const deliveredAt = [...infos.values()].map(
@@ -104,14 +113,16 @@ export class Admin {
    * Returns when the next job was enqueued, and when it came due if it was delayed. Jobs of a source do not
    * count, because a worker may not be allowed to read the source's stream.
    */
-  async #nextJob({ api, infos, subjects, later, due }: Standing): Promise<NextJob> {
+  async #nextJob({ api, infos, subjects, later, due, waiting }: Standing): Promise<NextJob> {
     const { names, consumers } = this.#queue;
     const next = consumers.all.find(
       (one) => one.kind !== "source" && (infos.get(one)?.num_pending ?? subjects.get(one.subject) ?? 0) > 0,
     );
     const [job] =
       next === undefined
-        ? await api.newest(names.jobs, later.slice(0, Math.min(due, 1)))
+        ? await (due === 0 && waiting > 0
+            ? readLine(names, api)
+            : api.newest(names.jobs, later.slice(0, Math.min(due, 1))))
         : await api.get(next.stream, [{ seq: firstNew(infos.get(next)), next_by_subj: next.subject }]);
     if (job === undefined) return {};
     return {
@@ -123,7 +134,7 @@ export class Admin {
   async peek(
     state: JobState,
     limit: number,
-    { search = "", newestFirst = false }: PeekOptions,
+    { search = "", newestFirst = false, isKey }: PeekOptions,
     timeoutMs: number,
   ): Promise<PeekedJob[]> {
     if (!(limit >= 1)) return [];
@@ -146,6 +157,11 @@ export class Admin {
       const due = standing.later.slice(0, standing.due).filter((one) => parseLater(one)?.level === level);
       found.push(...(await this.#peekLater(standing, due, "ready", most - found.length, matches)));
     }
+    if (state === "held" || standing.waiting === 0 || found.length >= most) return found;
+    const { jobs, subject } = this.#queue.names;
+    for await (const page of walk(standing.api, jobs, subject + lineTail(isKey ? search : undefined)))
+      if (found.push(...(await this.#shown(standing.api, page, state, matches, most - found.length))) >= most)
+        break;
     return found;
   }
 
@@ -163,6 +179,7 @@ export class Admin {
     const { api, later, due } = standing;
     let removed = 0;
     if (states.includes("ready")) {
+      if (standing.waiting > 0) removed += await api.purge(names.jobs, names.subject + lineTail());
       for (const consumer of consumers.all)
         removed += await this.#clearConsumer(standing, consumer, timeoutMs);
     }
@@ -195,9 +212,7 @@ export class Admin {
       const chosen = page
         .filter((one) => wanted === undefined || wanted.has(idOf(one, readEnvelope(one.headers))))
         .slice(0, Math.floor(options.limit) - moved);
-      const woken = await allEnded(
-        chosen.filter(hasTurn).map((one) => this.#tracking.records.wake(api, one)),
-      );
+      const woken = await allEnded(this.#tracking.records.wake(api, chosen.filter(hasTurn)));
       moved += woken.filter(Boolean).length;
       const plain = chosen.filter((one) => !hasTurn(one));
       const messages = plain.map((one) => readyCopy(names, one));
@@ -245,14 +260,26 @@ export class Admin {
       if (info !== undefined) infos.set(consumer, info);
     });
     await Promise.all([...asking, later.length > 0 && queue.readClock(session, verb, timeoutMs)]);
-    const due = await countDue(names, api, contents, queue.clock.earliest(queue.now()));
-    const delayed = Math.max(0, later.length + unlisted - due);
-    return { session, api, infos, subjects, later: later.map((one) => one.subject), due, delayed };
+    const [due, lines] = await Promise.all([
+      countDue(names, api, contents, queue.clock.earliest(queue.now())),
+      countLines(queue, api, contents),
+    ]);
+    const delayed = Math.max(0, later.length + unlisted - lines.unlisted - due);
+    return {
+      session,
+      api,
+      infos,
+      subjects,
+      later: later.map((one) => one.subject),
+      due,
+      delayed,
+      waiting: lines.waiting,
+    };
   }
 
   /** Returns a consumer's messages, oldest first: those it has delivered (`held`) or not (`ready`). */
   async #peekConsumer(
-    { api, infos }: Standing,
+    { api, infos, subjects }: Standing,
     consumer: Consumer,
     state: "ready" | "held",
     limit: number,
@@ -262,17 +289,20 @@ export class Admin {
     const filter = consumer.kind === "source" ? (info?.config.filter_subject ?? ">") : consumer.subject;
     const border = info?.delivered.stream_seq ?? 0;
     // Everything up to the floor is settled, though a crashed server may still have the messages.
-    let from = state === "ready" ? firstNew(info) : (info?.ack_floor.stream_seq ?? 0) + 1;
+    const from = state === "ready" ? firstNew(info) : (info?.ack_floor.stream_seq ?? 0) + 1;
+    const to = state === "ready" ? Infinity : border;
     const found: PeekedJob[] = [];
-    while (found.length < limit && (state === "ready" || from <= border)) {
-      const [one] = await api.get(consumer.stream, [{ seq: from, next_by_subj: filter || ">" }]);
-      if (one === undefined || (state === "held" && one.sequence > border)) break;
-      from = one.sequence + 1;
-      const mine = state === "held" ? this.#queue.leases.held(consumer, one.sequence) : undefined;
-      for (const job of await this.#shown(api, [one], state, matches, 1))
-        found.push({ ...job, attempts: mine?.delivery.attempt ?? job.attempts });
+    if (from > to || (consumer.kind !== "source" && !subjects.has(filter))) return found;
+    for await (const page of walk(api, consumer.stream, filter || ">", from)) {
+      const inRange = page.filter(({ sequence }) => sequence <= to);
+      const showing = inRange.map(async (one) => {
+        const mine = state === "held" ? this.#queue.leases.held(consumer, one.sequence) : undefined;
+        const jobs = await this.#shown(api, [one], state, matches, 1);
+        return jobs.map((job) => ({ ...job, attempts: mine?.delivery.attempt ?? job.attempts }));
+      });
+      if (found.push(...(await Promise.all(showing)).flat()) >= limit || inRange.length < page.length) break;
     }
-    return found;
+    return found.slice(0, limit);
   }
 
   async #peekLater(
@@ -318,7 +348,7 @@ export class Admin {
   }
 
   /** Returns the first jobs that match, with their saved work. */
-  #shown(
+  async #shown(
     api: JetStreamApi,
     messages: readonly StoredMessage[],
     state: JobState,
@@ -333,9 +363,10 @@ export class Admin {
       .map(async ({ stored, job }) => {
         if (state !== "held" && !hasTurn(stored)) return job;
         const key = jobRecordKey(identifyStored(names, stored));
-        return withRecord(job, (await store.ifPermitted(api, () => store.read<JobRecord>(api, key)))?.value);
+        const record = (await store.ifPermitted(api, () => store.read<JobRecord>(api, key)))?.value;
+        return record?.key !== undefined && record.state === "cancelled" ? [] : withRecord(job, record);
       });
-    return Promise.all(showing);
+    return (await Promise.all(showing)).flat();
   }
 
   /**

@@ -36,7 +36,9 @@ export const MOVE_LEASE = "move:";
 /** A claim in flight. */
 export class NatsClaim extends Chained implements PullOwner {
   readonly request: ClaimRequest;
-  /** The messages so far. */
+  /** The messages of earlier rounds. See {@linkcode NatsClaim.nextRound}. */
+  readonly earlier: PulledJob[] = [];
+  /** The messages of this round so far. */
   readonly messages: PulledJob[] = [];
   /** How long the claim may take beyond its wait, in milliseconds. */
   readonly timeoutMs: number;
@@ -47,21 +49,23 @@ export class NatsClaim extends Chained implements PullOwner {
   isAbandoned = false;
   /** True if `maxBytes` ended the claim. */
   isFull = false;
-  /** True if the rate or a timed pause may have kept back jobs. */
+  /** True if the limits or a timed pause may have kept back jobs. */
   #isLimited = false;
   /** True while further messages would escape the rate. */
   #isCounted = false;
+  /** A message that comes between two polls is released, because it would escape the checks after a poll. */
+  #isPolling = false;
   /** False once the stream has refused jobs that came due. */
   #canMove = true;
   /** How often due jobs were moved. */
   #moves = 0;
-  readonly #isMove: boolean;
+  readonly isMove: boolean;
   readonly #lastReport: ReportedRoot;
   readonly #queue: NatsQueueState;
   readonly #provisioning: Provisioning;
   readonly #records: JobRecords;
   readonly #late: (...messages: PulledJob[]) => void;
-  readonly #waitUntil: number;
+  #waitUntil: number;
 
   /** @param late gets the messages that come after the claim has ended, or that the limits keep back. */
   constructor(
@@ -77,7 +81,7 @@ export class NatsClaim extends Chained implements PullOwner {
     this.#records = records;
     this.#late = late;
     this.#lastReport = queue.timetable.lastReport;
-    this.#isMove = request.leaseId.startsWith(MOVE_LEASE);
+    this.isMove = request.leaseId.startsWith(MOVE_LEASE);
     this.request = request;
     this.timeoutMs = timeoutMs;
     this.#waitUntil = queue.now() + Math.min(request.waitMs, longestWaitMs);
@@ -86,7 +90,7 @@ export class NatsClaim extends Chained implements PullOwner {
   }
 
   took(message: PulledJob): void {
-    if (this.chain === undefined) this.#late(message);
+    if (!this.#isPolling) this.#late(message);
     else if (this.#isCounted && message.consumer.kind !== "urgent") this.#late(message);
     else this.messages.push(message);
   }
@@ -97,12 +101,34 @@ export class NatsClaim extends Chained implements PullOwner {
   }
 
   get isPaused(): boolean {
-    return this.#queue.paused && !this.#isMove;
+    return this.#queue.paused && !this.isMove;
   }
 
   /** Milliseconds until the limits allow more jobs. Undefined if they kept back none. */
   get limitedMs(): number | undefined {
     return this.#isLimited ? Math.max(1, this.#blockedMs()) : undefined;
+  }
+
+  /** How many more jobs the claim has room for, as far as is known without a request. */
+  get room(): number {
+    const { admission, places } = this.#queue;
+    const { max, maxBytes = Infinity } = this.request;
+    const count = this.earlier.length + this.messages.length;
+    const fitting = Math.floor((maxBytes * Math.max(1, count)) / (1 + this.#bytes));
+    return this.#isOver()
+      ? 0
+      : Math.min(Math.min(max, fitting) - count, admission.room.jobs, places.room.jobs);
+  }
+
+  get #bytes(): number {
+    return [...this.earlier, ...this.messages].reduce((sum, { body }) => sum + body.length, 0);
+  }
+
+  /** Call when keys have made more jobs ready. `collect` then adds those without waiting. */
+  nextRound(): void {
+    this.earlier.push(...this.messages.splice(0));
+    this.isFull = false;
+    this.#waitUntil = this.#queue.now();
   }
 
   /** Collects up to `max` messages: those that are there at once, or else the first that arrive. */
@@ -114,7 +140,7 @@ export class NatsClaim extends Chained implements PullOwner {
   async #collect(): Promise<void> {
     const queue = this.#queue;
     const { request, timeoutMs } = this;
-    let pollsAgain = request.waitMs === 0;
+    let pollsAgain = request.waitMs === 0 || this.earlier.length > 0;
     let asksAgain = request.waitMs === 0;
     let pauseMs = FIRST_PAUSE_MS;
     for (;;) {
@@ -131,7 +157,7 @@ export class NatsClaim extends Chained implements PullOwner {
         await this.#readTimetable();
       const from = queue.now();
       const isEmpty = pollsAgain && !queue.admission.expectsJobs && this.#isStreamEmpty(session);
-      if (!this.isPaused && (await this.#pollWithinLimits(session))) return;
+      if (!this.isPaused && (await this.#pollWithinPlaces(session))) return;
       if (this.#blockedMs() > 0) {
         // A claim that waits is notified when a limit is lifted. A claim that may not wait has to ask.
         if (asksAgain) {
@@ -153,7 +179,7 @@ export class NatsClaim extends Chained implements PullOwner {
         if (this.#isOver() || queue.now() + 1 >= this.#endsAt()) return;
         continue;
       }
-      if (this.#isOver()) return;
+      if (this.#isOver() || (this.isFull && this.earlier.length > 0)) return;
       const now = queue.now();
       // A claim that may not wait polls again if it was just notified of jobs.
       if (now + 1 >= this.#endsAt() && queue.consumers.onlyPrimary) {
@@ -180,17 +206,18 @@ export class NatsClaim extends Chained implements PullOwner {
   }
 
   #reportAt(): number {
-    return this.#isMove ? Infinity : this.#queue.timetable.nextReportAt(this.#lastReport);
+    return this.isMove ? Infinity : this.#queue.timetable.nextReportAt(this.#lastReport);
   }
 
   #endsAt(): number {
     return Math.min(this.#waitUntil, this.#reportAt());
   }
 
-  /** Returns for how many milliseconds a pause or the rate allows no job. */
+  /** Returns for how many milliseconds a pause or a limit allows no job. */
   #blockedMs(): number {
     if (this.isPaused) return Infinity;
-    return this.#isMove ? 0 : this.#queue.admission.room.waitMs;
+    const { admission, places } = this.#queue;
+    return this.isMove ? 0 : Math.max(admission.room.waitMs, places.room.waitMs);
   }
 
   /** Never rejects. */
@@ -206,32 +233,54 @@ export class NatsClaim extends Chained implements PullOwner {
   }
 
   /** Polls for as many messages as the queue's limits allow. Returns true if any may start. */
-  async #pollWithinLimits(session: NatsSession): Promise<boolean> {
-    const { throttle, admission } = this.#queue;
-    const { max } = this.request;
-    if (this.#isMove) return this.#poll(session, max, this.#waitUntil);
+  async #pollWithinPlaces(session: NatsSession): Promise<boolean> {
+    const { places, admission } = this.#queue;
+    const { messages, earlier, request } = this;
+    let max = request.max - earlier.length;
     const api = new JetStreamApi(session, "claim", this.timeoutMs);
-    if (this.#urgentAt() <= this.#queue.now() && (await this.#pollUrgent(api))) return true;
+    const take = async (more: number): Promise<number> =>
+      Math.max(0, (await places.take(api, request.leaseId, earlier.length + more)) - earlier.length);
+    // With a backlog, all workers would pull for the same place. An idle worker takes none while it waits.
+    const takesFirst = places.isOn && !this.isMove && admission.expectsJobs && admission.room.jobs > 0;
+    if (places.isOn) places.taken.keepFresh(session, this.timeoutMs);
+    if (!this.isMove) max = takesFirst ? await take(max) : Math.min(max, places.room.jobs);
+    this.#isPolling = true;
+    try {
+      if (this.isMove) await this.#poll(session, max, this.#waitUntil);
+      else if (max > 0) await this.#pollWithinRate(api, max, !takesFirst);
+    } finally {
+      this.#isPolling = false;
+      if (places.isOn && !this.isMove) await this.#keepOnly(take(messages.length));
+    }
+    this.#isLimited ||= places.room.jobs === 0;
+    return messages.length > 0;
+  }
+
+  async #pollWithinRate(api: JetStreamApi, max: number, mayWait: boolean): Promise<void> {
+    const { throttle, admission } = this.#queue;
+    if (this.#urgentAt() <= this.#queue.now() && (await this.#pollUrgent(api, max))) return;
     const { jobs, isReserved } = throttle.isOn
       ? await admission.allow(api, max)
       : { jobs: max, isReserved: false };
     this.#isCounted = false;
     try {
-      if (jobs > 0) await this.#poll(session, jobs, isReserved ? -Infinity : this.#endsAt());
+      if (jobs > 0) await this.#poll(api.session, jobs, isReserved || !mayWait ? -Infinity : this.#endsAt());
     } finally {
       // Messages that came before an error are delivered too. And limits may have begun during the wait.
       this.#isCounted = throttle.isOn;
       admission.expectsJobs = this.messages.length >= jobs || this.isFull;
       this.#isLimited = admission.expectsJobs && jobs < max;
-      if (isReserved || (throttle.isOn && this.messages.length > 0)) await this.#admit(api);
+      if (isReserved || (throttle.isOn && this.messages.length > 0))
+        await this.#keepOnly(
+          admission.admit(api, this.isAbandoned || this.isPaused ? 0 : this.messages.length),
+        );
     }
-    return this.messages.length > 0;
   }
 
   /** Returns when to poll for urgent jobs, on the broker's clock. A delayed job may be one. */
   #urgentAt(): number {
-    const { throttle, consumers, delayed, clock } = this.#queue;
-    if (throttle.ledger.value?.rate === undefined || this.isPaused) return Infinity;
+    const { throttle, consumers, delayed, clock, places } = this.#queue;
+    if (throttle.ledger.value?.rate === undefined || this.isPaused || places.room.jobs === 0) return Infinity;
     if (clock.isUnread) return -Infinity;
     if (throttle.pauseLeftMs > 0) return Infinity;
     const times = consumers.urgent.map(({ ready, probeAt }) => (ready ? -Infinity : probeAt));
@@ -239,7 +288,7 @@ export class NatsClaim extends Chained implements PullOwner {
   }
 
   /** Pulls the jobs that an urgent signal lets past the rate. Returns true if any came. */
-  async #pollUrgent(api: JetStreamApi): Promise<boolean> {
+  async #pollUrgent(api: JetStreamApi, max: number): Promise<boolean> {
     const queue = this.#queue;
     const { throttle, consumers } = queue;
     await throttle.refresh(api);
@@ -253,19 +302,18 @@ export class NatsClaim extends Chained implements PullOwner {
     if (consumers.urgent.some(({ probeAt }) => probeAt <= queue.now())) await queue.countJobs(api);
     this.#isCounted = true;
     for (const consumer of consumers.urgent)
-      if (consumer.ready && this.messages.length === 0)
-        await this.#pull(api.session, consumer, this.request.max, 0);
+      if (consumer.ready && this.messages.length === 0) await this.#pull(api.session, consumer, max, 0);
     this.isFull ||= this.messages.length > 0;
     return this.messages.length > 0;
   }
 
   /** Releases the messages that the limits have no room for, or all if they cannot be counted. */
-  async #admit(api: JetStreamApi): Promise<void> {
-    const { admission, paused } = this.#queue;
-    const { messages, isAbandoned } = this;
+  async #keepOnly(counting: Promise<number>): Promise<void> {
+    const { admission } = this.#queue;
+    const { messages } = this;
     let admitted = 0;
     try {
-      admitted = await admission.admit(api, isAbandoned || paused ? 0 : messages.length);
+      admitted = await counting;
     } finally {
       if (admitted < messages.length) {
         this.#isLimited = true;
@@ -351,10 +399,12 @@ export class NatsClaim extends Chained implements PullOwner {
     const { maxBytes } = this.request;
     const request = { session, consumer, batch, waitMs };
     if (maxBytes === undefined) return (await pull(queue, this, request)).got;
-    const held = this.messages.reduce((sum, { body }) => sum + body.length, 0);
-    const { got, isCut } = await pull(queue, this, { ...request, maxBytes: Math.max(1, maxBytes - held) });
+    const { got, isCut } = await pull(queue, this, {
+      ...request,
+      maxBytes: Math.max(1, maxBytes - this.#bytes),
+    });
     if (!isCut) return got;
-    if (this.messages.length > 0) {
+    if (this.earlier.length + this.messages.length > 0) {
       this.isFull = true;
       return got;
     }

@@ -5,8 +5,9 @@
  */
 
 import type { ClaimReply, ClaimRequest, RenewResult } from "../../src/broker.ts";
-import { Chain } from "../kit/core.ts";
+import { Chain, ignoreRejection } from "../kit/core.ts";
 import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
+import { allEnded } from "./batched.ts";
 import { NatsClaim } from "./claim.ts";
 import type { HeldDelivery, NatsLease } from "./leases.ts";
 import { type PulledJob, receivedDeliveries, storedMs } from "./message.ts";
@@ -23,6 +24,9 @@ const NOTHING: ClaimReply = Object.freeze({ deliveries: Object.freeze([]) as rea
  * claim.
  */
 const WAIT_SHARE = 1 / 4;
+
+/** The most jobs of a key that one round of a claim makes ready. Reading each can take a round trip. */
+const MAX_PER_ROUND = 16;
 
 export class NatsClaims {
   readonly #queue: NatsQueueState;
@@ -68,9 +72,13 @@ export class NatsClaims {
     const session = await queue.link.session("renew", timeoutMs);
     const sentAt = queue.now();
     const deliveries = held.flatMap((lease) => lease.held);
+    const api = new JetStreamApi(session, "renew", timeoutMs / 2);
     const [cancelled] = await Promise.all([
-      this.#tracking.holding.cancelled(new JetStreamApi(session, "renew", timeoutMs / 2), deliveries),
+      this.#tracking.holding.cancelled(api, deliveries),
       tellServer(session, deliveries, IN_PROGRESS, "renew", timeoutMs),
+      ...(queue.places.isOn ? held : []).map(async (lease) => {
+        if (!(await queue.places.renew(api, lease))) lease.deadline = sentAt;
+      }),
     ]);
     return leases.map((lease) => {
       // It may have expired while there was no connection.
@@ -99,42 +107,88 @@ export class NatsClaims {
     if (open.length > 0) await this.#settling.release(open, "abandon", timeoutMs);
   }
 
+  /** Returns the result of a call that ends deliveries, once their places under `running` are free. */
+  freeingPlaces<T>(ending: Promise<T>, timeoutMs: number): Promise<T> {
+    return this.#queue.places.hasAny ? ending.finally(() => this.#freePlaces(timeoutMs)) : ending;
+  }
+
+  #freePlaces(timeoutMs: number): Promise<void> {
+    const queue = this.#queue;
+    return queue.places.free(timeoutMs, (id) =>
+      this.#find(id) ? Infinity : (queue.leases.get(id, queue.now())?.open ?? 0),
+    );
+  }
+
   #find(leaseId: string): NatsClaim | undefined {
     return this.#inFlight.find(({ request }) => request.leaseId === leaseId);
   }
 
   async #run(claim: NatsClaim): Promise<ClaimReply> {
+    const { earlier, messages, timeoutMs } = claim;
+    try {
+      let failure = await this.#collect(claim);
+      const fillsUntil = Math.min(claim.failAt - timeoutMs / 2, this.#queue.now() + timeoutMs / 8);
+      while (failure === undefined && this.#mayHaveKeys(claim) && (await this.#passTurns(claim, fillsUntil)))
+        failure = await this.#collect(claim);
+      // Messages that arrived before an error are still delivered.
+      if (failure !== undefined && earlier.length + messages.length === 0) throw await this.#remade(failure);
+      return this.#hold(claim);
+    } finally {
+      this.#inFlight.delete(claim);
+      if (this.#queue.places.hasAny) ignoreRejection(this.#freePlaces(timeoutMs));
+    }
+  }
+
+  /** Collects a round of messages that are not stale. Returns the error that ended it, if one did. */
+  async #collect(claim: NatsClaim): Promise<unknown> {
     const queue = this.#queue;
+    const { messages } = claim;
     try {
       await claim.collect();
     } catch (error) {
-      // Messages that arrived before the error are still delivered.
-      if (claim.messages.length === 0) {
-        this.#inFlight.delete(claim);
-        throw await this.#remade(error);
-      }
+      if (messages.length === 0) return error;
     }
-    if (claim.messages.some(wasDelivered) && queue.clock.isStale(queue.now())) {
+    if (messages.some(wasDelivered) && queue.clock.isStale(queue.now()))
       await this.#readClock(claim.timeoutMs);
-    }
-    const { messages } = claim;
     this.#tracking.sweeper.startIfDue(claim.timeoutMs, queue.leaseMs);
     const { value, isStale } = queue.signalsPlainJobs;
     if (value || isStale) for (const message of messages) message.mayHaveSignals = true;
-    if (messages.some(needsAdmission)) {
-      const failure = await this.#dropStale(claim);
-      if (messages.length === 0 && failure !== undefined) {
-        this.#inFlight.delete(claim);
-        throw failure;
-      }
-      // An empty reply would end a drain, although other jobs may be ready.
-      if (messages.length === 0 && queue.now() + claim.timeoutMs / 2 < claim.failAt) {
-        claim.isFull = false;
-        return this.#run(claim);
-      }
-    }
-    this.#inFlight.delete(claim);
-    return this.#hold(claim);
+    if (!messages.some(needsAdmission)) return undefined;
+    const failure = await this.#dropStale(claim);
+    if (messages.length > 0) return undefined;
+    if (failure !== undefined || queue.now() + claim.timeoutMs / 2 >= claim.failAt) return failure;
+    // An empty reply would end a drain, although other jobs may be ready.
+    claim.isFull = false;
+    return this.#collect(claim);
+  }
+
+  #mayHaveKeys({ isMove, messages, earlier, isPaused, request }: NatsClaim): boolean {
+    if (isMove || isPaused || request.signal?.aborted) return false;
+    const { mayHaveLines, throttle } = this.#queue;
+    if (earlier.length + messages.length === 0) return mayHaveLines;
+    const { ordered, running } = throttle.ledger.value?.perKey ?? {};
+    return !ordered && running !== 1 && messages.some(({ key }) => key !== undefined);
+  }
+
+  /**
+   * Makes the next jobs ready for the keys of a round's messages. Returns true if the claim goes on to take
+   * them. Never rejects, because the jobs' verdicts advance their keys too.
+   */
+  async #passTurns(claim: NatsClaim, fillsUntil: number): Promise<boolean> {
+    const { turns, queue } = this.#tracking;
+    const keys = new Set(claim.messages.flatMap(({ key }) => key ?? []));
+    const room = queue.now() < fillsUntil ? claim.room : 0;
+    const count = claim.isFull ? 1 : Math.max(1, Math.min(MAX_PER_ROUND, Math.floor(room / keys.size)));
+    const advanceAll = async (): Promise<boolean> => {
+      const api = await queue.api("claim", claim.timeoutMs / 4);
+      return (await allEnded([...keys].map((key) => turns.advance(api, { key, count })))).includes(true);
+    };
+    const hasMore = await (keys.size > 0 ? advanceAll() : turns.repair(claim.timeoutMs / 4)).catch(
+      () => false,
+    );
+    claim.isFull ||= hasMore;
+    if (hasMore && room > 0) claim.nextRound();
+    return hasMore && room > 0;
   }
 
   /**
@@ -146,21 +200,18 @@ export class NatsClaims {
     const { messages, timeoutMs } = claim;
     const isOpen = (message: PulledJob): boolean =>
       needsAdmission(message) && !queue.leases.holds(message, queue.now());
-    let failure: unknown;
-    // Late messages may join meanwhile.
-    for (let open = messages.filter(isOpen); open.length > 0; open = messages.filter(isOpen)) {
-      const connecting = queue.api("claim", timeoutMs);
-      const results = await Promise.allSettled(
-        open.map(async (message) => this.#tracking.holding.admit(await connecting, message)),
-      );
-      failure ??= results.find((result) => result.status === "rejected")?.reason;
-      const dropped = open.filter(({ isAdmitted }) => !isAdmitted);
-      for (const message of dropped) messages.splice(messages.indexOf(message), 1);
-      claim.isFull ||= dropped.length > 0;
-      // This acks the stale ones.
-      this.#release(dropped);
-    }
-    return failure;
+    const open = messages.filter(isOpen);
+    if (open.length === 0) return undefined;
+    const connecting = queue.api("claim", timeoutMs);
+    const results = await Promise.allSettled(
+      open.map(async (message) => this.#tracking.holding.admit(await connecting, message)),
+    );
+    const dropped = open.filter(({ isAdmitted }) => !isAdmitted);
+    for (const message of dropped) messages.splice(messages.indexOf(message), 1);
+    claim.isFull ||= dropped.length > 0;
+    // This acks the stale ones.
+    this.#release(dropped);
+    return results.find((result) => result.status === "rejected")?.reason;
   }
 
   /** If the stream no longer exists, creates it for the next claim. Returns the error to report. */
@@ -181,14 +232,17 @@ export class NatsClaims {
   }
 
   async #renewed(lease: NatsLease, timeoutMs: number): Promise<ClaimReply> {
-    await this.renew([lease.id], timeoutMs);
-    return { deliveries: lease.deliveries };
+    const [result] = await this.renew([lease.id], timeoutMs);
+    if (result === "lost") return NOTHING;
+    const cancelled = typeof result === "object" ? result.cancelled : [];
+    return { deliveries: lease.deliveries.filter(({ id }) => !cancelled.includes(id)) };
   }
 
   /** Puts the messages of a claim under its lease. */
   #hold({
     request: { leaseId, max },
-    messages,
+    earlier,
+    messages: last,
     isAbandoned,
     isFull,
     isPaused,
@@ -196,6 +250,7 @@ export class NatsClaims {
   }: NatsClaim): ClaimReply {
     const queue = this.#queue;
     const now = queue.now();
+    const messages = [...earlier, ...last];
     if (isAbandoned || isPaused) {
       this.#release(messages);
       queue.leases.bar(leaseId, now);

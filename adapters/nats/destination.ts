@@ -10,7 +10,7 @@ import { asciiJson, HEADER, type HeaderList, headerBytes, ownHeaders, savedHeade
 import { identifyDelivered, type Location } from "./identity.ts";
 import type { HeldDelivery } from "./leases.ts";
 import { placeInLevel } from "./message.ts";
-import { levelTail, returnedTail } from "./names.ts";
+import { levelTail, lineTail, returnedTail } from "./names.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 
 /** The server refuses headers of 64 KiB. */
@@ -36,7 +36,7 @@ export function destinationOf(
   verdict: Verdict,
   { failures, turn }: { readonly failures?: string | undefined; readonly turn?: number },
 ): MoveDestination {
-  const { id, enqueuedAt } = held.delivery;
+  const { id, enqueuedAt, key } = held.delivery;
   const place = placeFor(queue, held, verdict, turn !== undefined);
   const headers: HeaderList = [
     // A killed server may give two deliveries the same count. Without the turn, it would drop the second copy
@@ -45,7 +45,7 @@ export function destinationOf(
     [HEADER.id, id],
     [HEADER.uid, identifyDelivered(held.message).uid],
     [HEADER.enqueuedAt, String(enqueuedAt)],
-    ...ownHeaders(held.message.envelope.headers),
+    ...ownHeaders({ ...held.message.envelope, key }),
     ...place.headers,
   ];
   const largest = Math.min(session.maxPayload, queue.maxMessageBytes);
@@ -79,7 +79,7 @@ function placeFor(
   isTracked: boolean,
 ): MoveDestination {
   const { names, clock } = queue;
-  const { priority, attempt, suspect } = delivery;
+  const { priority, attempt, suspect, key } = delivery;
   const { level, kind } = message.consumer;
   const inJobs = (tail: string, ...headers: HeaderList): MoveDestination => ({
     stream: names.jobs,
@@ -107,6 +107,8 @@ function placeFor(
     case "retry": {
       const attempts = [HEADER.attempts, String(verdict.isFree ? attempt - 1 : attempt)] as const;
       const delayMs = Math.ceil(verdict.delayMs);
+      if (!(delayMs > 0) && key !== undefined && !verdict.keepsTurn)
+        return inJobs(lineTail(key), attempts, [HEADER.priority, priority]);
       if (!(delayMs > 0)) return inJobs(levelTail(level), attempts);
       const unique = `m${message.info.streamSequence}-${message.info.delivered}-${kind}`;
       const dueAt = clock.latest(queue.now()) + delayMs;

@@ -22,7 +22,7 @@ import {
   toNats,
 } from "./envelope.ts";
 import { freedMessageId, hasFreedIds } from "./freed_ids.ts";
-import { levelTail } from "./names.ts";
+import { levelTail, lineTail } from "./names.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type PubAck, type Publication, tryPublish } from "./publish.ts";
 import type { NatsQueueState } from "./queue_state.ts";
@@ -116,7 +116,7 @@ async function send(
     const ack = stored[at] as PubAck;
     return {
       id: job.id,
-      duplicate: job.dedupe && ack.duplicate,
+      duplicate: job.dedupe && !job.unique && ack.duplicate,
       subject: (messages[at] as Publication).subject,
       ack,
     };
@@ -133,19 +133,25 @@ function addressed(
 ): { subject: string; headers: HeaderList } {
   const { names, clock } = queue;
   const level = levelOf(job.priority);
-  const headers: [string, string][] = job.dedupe
-    ? [
-        [HEADER.messageId, freedId ?? messageIdOfJob(job.id)],
-        [HEADER.request, name],
-      ]
-    : [
-        [HEADER.messageId, `req:${name}`],
-        [HEADER.id, job.id],
-      ];
+  const headers: [string, string][] =
+    job.dedupe && !job.unique
+      ? [
+          [HEADER.messageId, freedId ?? messageIdOfJob(job.id)],
+          [HEADER.request, name],
+        ]
+      : [
+          [HEADER.messageId, `req:${name}`],
+          [HEADER.id, job.id],
+        ];
   if (freedId !== undefined) headers.push([HEADER.id, job.id]);
   if (uid !== undefined) headers.push([HEADER.uid, uid]);
   if (isTracked) headers.push([HEADER.turn, "0"]);
-  headers.push(...(ownHeaders(job.headers) as [string, string][]));
+  headers.push(...(ownHeaders(job) as [string, string][]));
+  if (!(job.delayMs > 0) && job.key !== undefined)
+    return {
+      subject: names.subject + lineTail(job.key),
+      headers: [...headers, [HEADER.priority, job.priority]],
+    };
   if (!(job.delayMs > 0)) return { subject: names.subject + levelTail(level), headers };
   const dueAt = clock.latest(queue.now()) + Math.ceil(job.delayMs);
   headers.push([HEADER.delay, String(Math.ceil(job.delayMs))]);

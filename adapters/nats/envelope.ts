@@ -8,7 +8,7 @@
  */
 
 import type { MsgHdrs } from "nats.ws";
-import { isHeaderName, isHeaderValue, isJobId, type Priority } from "../../src/broker.ts";
+import { isHeaderName, isHeaderValue, isJobId, type NewJob, type Priority } from "../../src/broker.ts";
 import { fromBase64, toBase64 } from "../kit/core.ts";
 import { nats } from "./library.ts";
 
@@ -22,6 +22,8 @@ export const HEADER = {
   /** See `identity.ts`. */
   uid: "Eddy-Uid",
   turn: "Eddy-Turn",
+  key: "Eddy-Key",
+  unique: "Eddy-Unique",
   /** The failures of a job without a record, as base64. */
   saved: "Eddy-Saved",
   /** The position in an enqueue, which distinguishes a copy of the request from a second job with that id. */
@@ -37,7 +39,7 @@ export const HEADER = {
   delay: "Eddy-Delay",
   /** The job's own headers that cannot be sent as they are, as JSON. */
   exact: "Eddy-Headers",
-  /** The priority of a dead letter: `high`, `normal` or `low`. */
+  /** The priority of a dead letter or of a job in a line: `high`, `normal` or `low`. */
   priority: "Eddy-Priority",
   /** The reason of a dead letter, as a JSON string. */
   error: "Eddy-Error",
@@ -47,7 +49,7 @@ export const HEADER = {
 export type HeaderList = readonly (readonly [name: string, value: string])[];
 
 /** The job's data in a message's headers. */
-export interface Envelope {
+export interface Envelope extends Pick<NewJob, "key" | "unique"> {
   /** The job's id. Undefined if the message has none, or an invalid one. */
   readonly id: string | undefined;
   readonly hasGeneratedId: boolean;
@@ -95,9 +97,11 @@ export function messageIdOfJob(id: string): string {
   return `id:${id}`;
 }
 
-/** Returns a job's own headers as they are sent. */
-export function ownHeaders(headers: Readonly<Record<string, string>>): HeaderList {
+/** Returns a job's own headers and options as all of its messages have them. */
+export function ownHeaders({ headers, key, unique }: Pick<NewJob, "headers" | "key" | "unique">): HeaderList {
   const list: [string, string][] = [];
+  if (key !== undefined) list.push([HEADER.key, key]);
+  if (unique !== undefined) list.push([HEADER.unique, unique]);
   let exact: Record<string, string> | undefined;
   for (const [name, value] of Object.entries(headers)) {
     if (value === value.trim() && !/[^\t\x20-\x7e]/.test(value)) list.push([name, value]);
@@ -124,12 +128,15 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
   if (exact !== undefined) takeExact(job, exact);
   const id = own[HEADER.id] ?? "";
   const messageId = bareId(own[HEADER.messageId] ?? "");
-  const uid = own[HEADER.uid];
+  const { [HEADER.uid]: uid, [HEADER.key]: key, [HEADER.unique]: unique } = own;
+  const turn = whole(own[HEADER.turn]);
   return {
     id: isJobId(id) ? id : isJobId(messageId) ? messageId : undefined,
     hasGeneratedId: own[HEADER.messageId]?.startsWith("req:") === true,
     uid: uid !== undefined && UID.test(uid) ? uid : undefined,
-    turn: whole(own[HEADER.turn]),
+    turn,
+    key: turn !== undefined && key !== undefined && isJobId(key) ? key : undefined,
+    unique: unique === "latest" || unique === "untilStarted" ? unique : undefined,
     saved: savedIn(own[HEADER.saved]),
     headers: job,
     attemptsBefore: whole(own[HEADER.attempts]) ?? 0,
@@ -161,7 +168,7 @@ function savedIn(header: string | undefined): string | undefined {
   }
 }
 
-/** Returns the priority of a dead letter. */
+/** Returns the priority of a dead letter or of a job in a line. */
 export function priorityIn({ priority }: Envelope): Priority {
   return priority === "high" || priority === "low" ? priority : "normal";
 }

@@ -8,7 +8,7 @@ import type { StoredMessage } from "./api.ts";
 import { parseLater } from "./delayed/subjects.ts";
 import { type Envelope, readEnvelope } from "./envelope.ts";
 import { type PulledJob, storedMs } from "./message.ts";
-import type { QueueNames } from "./names.ts";
+import { keyOfLine, type QueueNames } from "./names.ts";
 
 /** Where a message is stored. */
 export interface Location {
@@ -18,9 +18,11 @@ export interface Location {
   readonly state: "ready" | "delayed" | "dead";
   /** Unix milliseconds of the server's clock. */
   readonly dueAt?: number | undefined;
+  /** True if it waits for its key's turn. It then counts as a delayed message that is due. */
+  readonly isInLine?: true;
 }
 
-export interface Identity {
+export interface Identity extends Pick<Envelope, "key" | "unique"> {
   readonly id: string;
   readonly uid: string;
   /** See {@linkcode Envelope.turn}. */
@@ -46,6 +48,7 @@ export function uidOf({ uid, hasGeneratedId }: Envelope, sequence: number, store
 
 export function locationOf(names: QueueNames, subject: string, sequence: number): Location {
   if (subject === names.deadSubject) return { stream: names.dead, sequence, state: "dead" };
+  if (keyOfLine(subject)) return { stream: names.jobs, sequence, state: "delayed", dueAt: 0, isInLine: true };
   const dueAt = parseLater(subject)?.dueAt;
   return { stream: names.jobs, sequence, state: dueAt === undefined ? "ready" : "delayed", dueAt };
 }
@@ -58,9 +61,9 @@ export function isSameLocation(one: Location | undefined, other: Location): bool
 export function identifyStored(names: QueueNames, stored: StoredMessage): Identity {
   const { subject, sequence, storedAt } = stored;
   const envelope = readEnvelope(stored.headers);
-  const { id = `seq:${sequence}`, turn, headers } = envelope;
+  const { id = `seq:${sequence}`, turn, key, unique, headers } = envelope;
   const location = locationOf(names, subject, sequence);
-  return { id, uid: uidOf(envelope, sequence, storedAt), turn, headers, location };
+  return { id, uid: uidOf(envelope, sequence, storedAt), turn, key, unique, headers, location };
 }
 
 export function deliveredId({ envelope, consumer, info }: PulledJob): string {
@@ -73,6 +76,8 @@ export function identifyDelivered(message: PulledJob): Identity {
     id: deliveredId(message),
     uid: uidOf(envelope, info.streamSequence, storedMs(info)),
     turn: envelope.turn,
+    key: envelope.key,
+    unique: envelope.unique,
     headers: envelope.headers,
     location: { stream: info.stream, sequence: info.streamSequence, state: "ready" },
   };

@@ -182,7 +182,7 @@ export class NatsLeases {
 }
 
 function deliveryOf(message: PulledJob, leaseId: string, token: string): Delivery {
-  const { consumer, info, envelope, received, body } = message;
+  const { consumer, info, envelope, received, body, key = envelope.key } = message;
   return {
     id: deliveredId(message),
     leaseId,
@@ -194,6 +194,7 @@ function deliveryOf(message: PulledJob, leaseId: string, token: string): Deliver
     headers: { ...envelope.headers },
     body: typeof body === "string" ? body : body.slice(),
     priority: priorityOf(consumer.level),
+    ...(key !== undefined && { key }),
   };
 }
 

@@ -30,6 +30,8 @@ export interface PulledJob {
   mayHaveSignals?: boolean;
   /** True once its job's record was looked for. */
   isAdmitted?: boolean;
+  /** From its record. A worker of 0.6.0 drops the header when it copies a job. */
+  key?: string | undefined;
   saved?: string | undefined;
   signals?: readonly Signal[] | undefined;
 }

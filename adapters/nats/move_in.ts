@@ -12,22 +12,22 @@ import { allEnded, publishMessage } from "./batched.ts";
 import { type MoveDestination, withFailures } from "./destination.ts";
 import { asciiJson, HEADER, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
 import { locationOf, newUid } from "./identity.ts";
-import { levelTail } from "./names.ts";
+import { levelTail, lineTail } from "./names.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 import { isPlainText } from "./tracking/holding.ts";
 import { hasTies, type JobRecord, jobRecordKey, startedWith, untracked } from "./tracking/record.ts";
 import type { JobEntry } from "./tracking/records.ts";
-import type { Results } from "./tracking/results.ts";
+import type { Tracking } from "./tracking/tracking.ts";
 
 export async function moveIn(
-  queue: NatsQueueState,
-  results: Results,
+  { queue, provisioning, results, turns, uniqueIds }: Tracking,
   api: JetStreamApi,
   { id, jobs }: MovedBatch,
 ): Promise<number> {
   const { names, store, clock } = queue;
   if (jobs.some((job) => job.dueAt !== undefined))
     await queue.readClock(api.session, api.verb, api.timeoutMs);
+  if (jobs.some(({ key }) => key)) await provisioning.addSubjects(api);
   const now = clock.latest(queue.now());
   const entries = await allEnded(jobs.map((job, at) => prepare(queue, api, job, `${id}/${at}`)));
   const older = await allEnded(jobs.map((job) => (job.dedupe ? results.entriesOf(api, job.id) : [])));
@@ -53,8 +53,10 @@ export async function moveIn(
       location: locationOf(names, subject, ack.sequence),
     };
     await store.update(api, entry.key, (record) => startedWith(record, identity), entry);
+    if (job.unique) await uniqueIds.add(api, job.id, { uid: identity.uid, sequence: 0 });
   });
   await allEnded(arriving);
+  await allEnded(jobs.map(({ key }) => key !== undefined && turns.advance(api, { key })));
   return jobs.length;
 }
 
@@ -65,8 +67,9 @@ async function prepare(
   job: MovedJob,
   name: string,
 ): Promise<JobEntry | undefined> {
-  const { saved, signals, wait } = job;
-  if (!options.index && isPlainText(saved) && !signals && !wait && !hasTies(job)) return undefined;
+  const { saved, signals, wait, key, unique } = job;
+  if (!options.index && isPlainText(saved) && !(signals ?? wait ?? key ?? unique) && !hasTies(job))
+    return undefined;
   const first = untracked({ ...job, uid: newUid(hashOf(name), job.dedupe) });
   const awaited = job.diedAt === undefined ? wait?.names : undefined;
   const record: JobRecord = { ...first, saved, signals, awaited, children: wait?.children };
@@ -88,13 +91,19 @@ function placeOf(
     [HEADER.id, job.id],
     [HEADER.attempts, String(attempts)],
     [HEADER.enqueuedAt, String(enqueuedAt)],
-    ...ownHeaders(job.headers),
+    ...ownHeaders(job),
   ];
   if (diedAt !== undefined)
     return {
       stream: names.dead,
       subject: names.deadSubject,
       headers: [...headers, [HEADER.priority, priority], [HEADER.error, asciiJson(error)]],
+    };
+  if (dueAt <= now && job.key !== undefined)
+    return {
+      stream: names.jobs,
+      subject: names.subject + lineTail(job.key),
+      headers: [...headers, [HEADER.priority, priority]],
     };
   const tail =
     dueAt > now ? queue.laterTail({ dueAt, level }, name.replace("/", "-"), isTracked) : levelTail(level);

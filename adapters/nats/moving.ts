@@ -16,6 +16,7 @@ import { allEnded } from "./batched.ts";
 import { MOVE_LEASE } from "./claim.ts";
 import { listContents } from "./contents.ts";
 import { type Identity, identifyDelivered, identifyStored } from "./identity.ts";
+import { readLine } from "./keys/line.ts";
 import { peeked } from "./peeked.ts";
 import { isPaused, type NatsQueueState } from "./queue_state.ts";
 import {
@@ -102,9 +103,11 @@ export class Moving {
     );
   }
 
-  /** Returns delayed jobs, or else dead letters. */
+  /** Returns jobs that wait for their key's turn, or delayed jobs, or else dead letters. */
   async #parked(api: JetStreamApi, limit: number): Promise<Open | undefined> {
     const { names } = this.#state;
+    const waiting = await readLine(names, api, undefined, 1, limit);
+    if (waiting.length > 0) return this.#ofStored(api, names.jobs, waiting);
     const { later } = await listContents(this.#state, api, Infinity);
     const delayed = await api.newest(
       names.jobs,
@@ -121,7 +124,11 @@ export class Moving {
   #ofStored(api: JetStreamApi, stream: string, messages: readonly StoredMessage[]): Promise<Open> {
     const leaving = messages.map((stored): Leaving => {
       const identity = identifyStored(this.#state.names, stored);
-      const { state: _, ...job } = peeked(this.#state, stored, identity.location.state);
+      const { state: _, ...job } = peeked(
+        this.#state,
+        stored,
+        identity.location.isInLine ? "ready" : identity.location.state,
+      );
       return { job: { ...job, dedupe: true }, identity };
     });
     const sequences = messages.map(({ sequence }) => sequence);
@@ -145,8 +152,13 @@ export class Moving {
     }
     const batch = whole.slice(0, count).filter((one) => one !== undefined);
     const end = async (ending: JetStreamApi): Promise<unknown> => {
+      // Without its key, a job gives the next one no turn. The lines then leave whole, in their order.
       const forget = ({ identity }: Leaving): Promise<unknown> =>
-        store.update<JobRecord>(ending, jobRecordKey(identity), (record) => record && ended(record, "done"));
+        store.update<JobRecord>(
+          ending,
+          jobRecordKey(identity),
+          (record) => record && { ...ended(record, "done"), key: undefined },
+        );
       if (hasRecords) await allEnded(batch.map(forget));
       return remove(ending, count);
     };
@@ -169,8 +181,8 @@ export class Moving {
       if (entry !== undefined) await this.#records.finish(api, entry);
       return undefined;
     }
-    const { saved = job.saved, signals, awaited: names = [], children = [], isWoken } = record;
+    const { saved = job.saved, signals, awaited: names = [], children = [], isWoken, key, unique } = record;
     const wait = names.length + children.length > 0 ? { names, children } : undefined;
-    return { identity, job: { ...job, saved, signals, wait, ...(isWoken && { dueAt: 0 }) } };
+    return { identity, job: { ...job, key, unique, saved, signals, wait, ...(isWoken && { dueAt: 0 }) } };
   }
 }

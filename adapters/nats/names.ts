@@ -78,6 +78,14 @@ export function lineTail(key?: string): string {
   return `.keys.${key === undefined ? "*" : toToken(key)}.line`;
 }
 
+/** Returns the key whose line has this subject. Undefined for other subjects. */
+export function keyOfLine(subject: string): string | undefined {
+  const token = subject.endsWith(".line")
+    ? /\.keys\.((?:[\w-]|%[2-7][\da-f])+)\.line$/.exec(subject)?.[1]
+    : undefined;
+  return token && fromToken(token);
+}
+
 /** The end of the subject that says whether the queue is paused. */
 export const PAUSED_TAIL = ".state.paused";
 /** The end of the subject for the message that has the server's time. */

@@ -1,49 +1,56 @@
 /**
- * Copies a delayed job or a dead letter to the ready jobs, and discards dead letters.
+ * Copies a parked job to the ready jobs, and discards dead letters.
  *
  * @module
  */
 
-import { type Level, levelOf } from "../kit/levels.ts";
+import { type Level, levelOf, priorityOf } from "../kit/levels.ts";
 import type { JetStreamApi, StoredMessage } from "./api.ts";
 import { getMessage, publishMessage, removeMessage } from "./batched.ts";
 import { parseLater } from "./delayed/subjects.ts";
 import { HEADER, ownHeaders, priorityIn, readEnvelope, savedHeaders, toNats } from "./envelope.ts";
 import { locationOf, uidOf } from "./identity.ts";
-import { CLOCK_TAIL, levelTail, type QueueNames, urgentTail } from "./names.ts";
+import { CLOCK_TAIL, keyOfLine, levelTail, lineTail, type QueueNames, urgentTail } from "./names.ts";
 import { type Publication, tryPublish } from "./publish.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 
-/**
- * Each copy of a message has the same id, so the server stores only one.
- *
- * @param turn set for a tracked job.
- * @param urgent the level of a job that is ready already, and moves to the urgent ones.
- */
+interface CopyOptions {
+  /** Set for a tracked job. */
+  readonly turn?: number;
+  /** The level of a job that goes to the urgent ones. */
+  readonly urgent?: Level | undefined;
+  /** The key of a job that goes to its line instead. */
+  readonly line?: string | undefined;
+}
+
+/** Each copy of a message has the same id, so the server stores only one. */
 export function readyCopy(
   names: QueueNames,
   stored: StoredMessage,
-  turn?: number,
-  urgent?: Level,
+  { turn, urgent, line }: CopyOptions = {},
 ): Publication {
-  const { sequence, storedAt } = stored;
+  const { subject, sequence, storedAt } = stored;
   const envelope = readEnvelope(stored.headers);
-  const later = parseLater(stored.subject);
+  const later = parseLater(subject);
+  const level = urgent ?? later?.level ?? levelOf(priorityIn(envelope));
+  const tail = line ? lineTail(line) : urgent === undefined ? levelTail(level) : urgentTail(level);
   return {
     stream: names.jobs,
-    subject:
-      names.subject +
-      (urgent === undefined ? levelTail(later?.level ?? levelOf(priorityIn(envelope))) : urgentTail(urgent)),
+    subject: names.subject + tail,
     payload: stored.data,
     headers: toNats([
-      [HEADER.messageId, later ? `due:${sequence}` : redriveId(stored)],
+      [
+        HEADER.messageId,
+        later ? `due:${sequence}` : keyOfLine(subject) ? `turn:${sequence}:${storedAt}` : redriveId(stored),
+      ],
       // Another client may have published it without an id.
       [HEADER.id, envelope.id ?? `seq:${sequence}`],
       [HEADER.uid, uidOf(envelope, sequence, storedAt)],
       [HEADER.enqueuedAt, String(envelope.enqueuedAt ?? storedAt)],
-      [HEADER.attempts, String(later || urgent !== undefined ? envelope.attemptsBefore : 0)],
+      [HEADER.attempts, String(subject === names.deadSubject ? 0 : envelope.attemptsBefore)],
       ...(turn === undefined ? savedHeaders(envelope.saved) : ([[HEADER.turn, String(turn)]] as const)),
-      ...ownHeaders(envelope.headers),
+      ...(line ? ([[HEADER.priority, priorityOf(level)]] as const) : []),
+      ...ownHeaders(envelope),
     ]),
   };
 }

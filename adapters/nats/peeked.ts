@@ -22,6 +22,7 @@ export function peeked({ consumers }: NatsQueueState, stored: StoredMessage, sta
     headers,
     delayMs,
     saved,
+    key,
     error = "",
   } = envelope;
   const later = parseLater(subject);
@@ -34,6 +35,7 @@ export function peeked({ consumers }: NatsQueueState, stored: StoredMessage, sta
     priority: level === undefined ? priorityIn(envelope) : priorityOf(level),
     headers,
     body: rawBodyOf(stored.data),
+    ...(key !== undefined && { key }),
     ...(saved !== undefined && { saved }),
     ...(state === "delayed" && { dueAt: delayMs === undefined ? (later?.dueAt ?? 0) : storedAt + delayMs }),
     ...(state === "dead" && { error, diedAt: storedAt }),

@@ -92,13 +92,16 @@ export class Provisioning {
     const memory = options.storage === "memory";
     const makes = settings.create !== false;
     if (makes) this.#opened = settings;
-    const [jobs, dead, consumers = []] = await Promise.all([
+    const asking = [
       this.#stream(api, jobsStream(names, settings.dedupeWindowMs, options), makes, (config) =>
         jobsObjection(config, names, memory),
       ),
       this.#stream(api, deadStream(names, options), makes, (config) => deadObjection(config, names, memory)),
       unless(STREAM_NOT_FOUND, api.consumers(names.jobs)),
-    ]);
+    ] as const;
+    // Of several errors, that of the jobs' stream counts.
+    await Promise.allSettled(asking);
+    const [jobs, dead, consumers = []] = await Promise.all(asking);
     if (makes) this.#checkReplicas([jobs, dead]);
     this.window.read(makes ? await this.window.adjust(api, jobs, settings.dedupeWindowMs, opener) : jobs);
     queue.hasNewSubjects = missingSubjects(jobs.subjects, names).length === 0;

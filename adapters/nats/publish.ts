@@ -34,6 +34,8 @@ interface Published {
 const FULL =
   /^(maximum (messages|bytes) exceeded|maximum messages per subject exceeded|insufficient (storage )?resources|resource limits exceeded)/;
 
+export class StreamFullError extends BrokerError {}
+
 /** The server's error code for a message whose first copy is not committed yet. */
 const DUPLICATE_IN_PROCESS = 10158;
 /** The server's error codes for a subject that has another sequence, or another write in flight. */
@@ -156,7 +158,7 @@ function readAnswer(
     ? ". It is full. Raise the limit of the stream or the server, or remove jobs"
     : "";
   const why = `the stream ${stream} refused the message: ${description.slice(0, 200)}${fix}`;
-  return new BrokerError("nats", verb, `Cannot ${verb}: ${why}`);
+  return new (fix ? StreamFullError : BrokerError)("nats", verb, `Cannot ${verb}: ${why}`);
 }
 
 function notCommitted(verb: string, { stream }: Publication, timeoutMs: number): BrokerError {

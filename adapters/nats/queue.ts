@@ -29,6 +29,7 @@ import type {
 import { Admin } from "./admin.ts";
 import type { JetStreamApi } from "./api.ts";
 import { NatsClaims } from "./claims.ts";
+import { checkRules } from "./limits/throttle.ts";
 import { moveIn } from "./move_in.ts";
 import { Moving } from "./moving.ts";
 import { Provisioning } from "./provisioning.ts";
@@ -108,6 +109,7 @@ export class NatsQueue implements BrokerQueue {
   async #open(): Promise<void> {
     const { rules } = this.#settings;
     const { queue, provisioning, tracking } = this.#parts;
+    checkRules(this.name, rules ?? {});
     const opening = provisioning.open(this.#settings);
     if (rules) return queue.throttle.setRules(rules, opening, this.#timeoutMs);
     const asking = this.#api("open").then((api) => tracking.takenIds.lookAhead(api));
@@ -140,7 +142,8 @@ export class NatsQueue implements BrokerQueue {
   }
 
   settle(settlements: readonly Settlement[]): Promise<readonly SettleResult[]> {
-    return this.#parts.settling.settle(settlements, this.#timeoutMs);
+    const { claims, settling } = this.#parts;
+    return claims.freeingPlaces(settling.settle(settlements, this.#timeoutMs), this.#timeoutMs);
   }
 
   async renew(leaseIds: readonly string[]): Promise<readonly RenewResult[]> {
@@ -148,7 +151,8 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async abandon(leaseIds: readonly string[]): Promise<void> {
-    await this.#parts.claims.abandon(leaseIds, this.#timeoutMs);
+    const { claims } = this.#parts;
+    await claims.freeingPlaces(claims.abandon(leaseIds, this.#timeoutMs), this.#timeoutMs);
   }
 
   async sizes(): Promise<QueueSizes> {
@@ -247,6 +251,6 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async moveIn(batch: MovedBatch): Promise<number> {
-    return moveIn(this.#parts.queue, this.#parts.tracking.results, await this.#api("moveIn"), batch);
+    return moveIn(this.#parts.tracking, await this.#api("moveIn"), batch);
   }
 }

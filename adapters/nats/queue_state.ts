@@ -20,9 +20,10 @@ import { NatsLeases } from "./leases.ts";
 import { Admission } from "./limits/admission.ts";
 import { Throttle } from "./limits/throttle.ts";
 import type { NatsLink } from "./link.ts";
-import { CLOCK_TAIL, PAUSED_TAIL, type QueueNames, queueNamesOf } from "./names.ts";
+import { CLOCK_TAIL, keyOfLine, PAUSED_TAIL, type QueueNames, queueNamesOf } from "./names.ts";
 import type { NatsSource, ResolvedNatsOptions } from "./options.ts";
 import { tryPublish } from "./publish.ts";
+import { Places } from "./running/places.ts";
 import { Timetable } from "./schedules/timetable.ts";
 import type { NatsSession } from "./session.ts";
 import { StateStore } from "./state/store.ts";
@@ -46,6 +47,7 @@ export class NatsQueueState {
   readonly store: StateStore;
   readonly timetable: Timetable;
   readonly throttle: Throttle;
+  readonly places: Places;
   /** Set for good by the first signal to a job without a record. Claims then look for each job's record. */
   readonly signalsPlainJobs: Watched<true>;
   readonly admission: Admission = new Admission(this);
@@ -69,6 +71,8 @@ export class NatsQueueState {
   subjectCount = 0;
   /** False for a stream that has `missingSubjects`. */
   hasNewSubjects = false;
+  /** True once this worker has reason to think that jobs wait for their key's turn. */
+  mayHaveLines = false;
   #session: NatsSession | undefined;
   #attached = Promise.resolve();
   #heardOver: NatsSession | undefined;
@@ -86,6 +90,7 @@ export class NatsQueueState {
     this.store = new StateStore(this.names, options);
     this.timetable = new Timetable(this, () => this.#news());
     this.throttle = new Throttle(this, () => this.#news());
+    this.places = new Places(this, () => this.#news());
     this.signalsPlainJobs = new Watched(this.store, "signals", () => {});
   }
 
@@ -155,6 +160,7 @@ export class NatsQueueState {
       ...this.#watched.map((one) => one.read(api)),
     ]);
     this.delayed.learn(contents);
+    this.mayHaveLines ||= contents.unlisted > 0 || [...contents.counts.keys()].some(keyOfLine);
     // Jobs that were reported during the listing still count.
     for (const consumer of this.consumers.all) consumer.ready ||= contents.counts.has(consumer.subject);
   }
@@ -188,7 +194,7 @@ export class NatsQueueState {
     this.#heardOver = session;
     const { names } = this;
     void session.down.then(() => this.#news());
-    const watched = new Map(this.#watched.map((one) => [`.${one.key}`, one]));
+    const watched = new Map([...this.#watched, this.places.taken].map((one) => [`.${one.key}`, one]));
     const news = session.subscribe(`${names.news}.>`, (message) => {
       const tail = message.subject.slice(names.news.length);
       const value = watched.get(tail);
@@ -206,12 +212,16 @@ export class NatsQueueState {
   }
 
   /**
-   * Asks the server whether the pauses and the rate still hold. The notification of a change may arrive after
+   * Asks the server whether the pauses and limits still hold. The notification of a change may arrive after
    * the call that made it has returned.
    */
   async askLimits(api: JetStreamApi): Promise<void> {
-    const { paused, throttle } = this;
-    await Promise.all([paused && this.#askPaused(api), throttle.isOn && throttle.ledger.read(api)]);
+    const { paused, throttle, places } = this;
+    await Promise.all([
+      paused && this.#askPaused(api),
+      (throttle.isOn || places.isOn) && throttle.ledger.read(api),
+      places.isOn && places.taken.read(api),
+    ]);
   }
 
   async #askPaused(api: JetStreamApi): Promise<void> {
@@ -293,7 +303,8 @@ export class NatsQueueState {
    */
   stored(subject: string): void {
     if (this.#session === undefined) return;
-    if (!this.delayed.add(subject)) this.consumers.bySubject(subject)?.gotJob(this.now());
+    if (keyOfLine(subject)) this.mayHaveLines = true;
+    else if (!this.delayed.add(subject)) this.consumers.bySubject(subject)?.gotJob(this.now());
     this.#news();
   }
 

@@ -3,13 +3,15 @@
  *
  * @module
  */
+
 import type { QueueOutlook, SurveyedQueue } from "../../src/broker.ts";
 import { hashOf } from "../kit/core.ts";
 import { type JetStreamApi, STREAM_NOT_FOUND, unless } from "./api.ts";
 import { ackWaitMs, jobsObjection } from "./config.ts";
 import { FEW_SUBJECTS, listContents } from "./contents.ts";
+import { readLine } from "./keys/line.ts";
 import { hasRules } from "./limits/ledger.ts";
-import { PAUSED_TAIL } from "./names.ts";
+import { keyOfLine, PAUSED_TAIL } from "./names.ts";
 import { isPaused, type NatsQueueState } from "./queue_state.ts";
 import type { Tracking } from "./tracking/tracking.ts";
 
@@ -54,9 +56,13 @@ export async function surveyQueue(
   return { kind: "idle", delayed, nextDueMs: dueInMs < Infinity ? dueInMs : undefined };
 }
 
-/** Returns 0 if a job is ready. Its consumer may not exist yet, or may not have seen it. */
+/** Returns 0 if a job is in a line or ready. Its consumer may not exist yet, or may not have seen it. */
 async function firstDueAt(queue: NatsQueueState, api: JetStreamApi): Promise<number> {
-  const { counts, later, listedUntil } = await listContents(queue, api, LISTED);
+  const [{ counts, later, listedUntil }, waiting] = await Promise.all([
+    listContents(queue, api, LISTED),
+    queue.store.exists && queue.subjectCount > FEW_SUBJECTS ? readLine(queue.names, api) : [],
+  ]);
+  if (waiting.length > 0 || [...counts.keys()].some(keyOfLine)) return 0;
   if (queue.consumers.all.some(({ subject }) => counts.has(subject))) return 0;
   return Math.min(later[0]?.dueAt ?? Infinity, ...listedUntil);
 }

@@ -281,9 +281,11 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const isMeasure = claim === undefined ? verdicts.length > 0 && !state.can.exchanges : claim.waitMs === 0;
     if (isMeasure) state.claimSize.tookRoundTrip(now - sentAt);
     if (request.abandon !== undefined) state.unansweredClaim = undefined;
+    const { running, perKey } = state.options.settings.rules ?? {};
     if (claim && reply.claimed) this.#claimed(claim, reply.claimed, sentAt, now);
     // The verdicts may have let other jobs past the queue's limits.
-    else if (verdicts.length > 0 && state.worker.isDrain && state.can.exchanges) state.pollNow();
+    else if (verdicts.length > 0 && state.worker.isDrain && (state.can.exchanges || running || perKey))
+      state.pollNow();
     this.#deps.changed();
   }
 

@@ -25,7 +25,8 @@ import type { RecordMethods } from "./records.ts";
  *   out if a request may become part of its caller's transaction.
  * - `delay`, `priority`, `dedupe`: these fields of {@linkcode NewJob} work.
  * - `lastingIds`: an id stays taken until its job has ended. Without it, an id is taken for `dedupeWindowMs`
- *   after the enqueue, so the producer refuses a job with its own id and a longer delay.
+ *   after the enqueue. With `commit`, a delayed job's id must last all the same. Without both, the producer
+ *   refuses a job with its own id and a longer delay.
  * - `wake`: {@linkcode BrokerQueue.watch} reports new work.
  * - `sizes`: {@linkcode BrokerQueue.sizes} counts the jobs.
  * - `memo`: the queue stores a short text for its workers, and reads it when it is opened.

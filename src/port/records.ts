@@ -75,7 +75,7 @@ export interface RecordMethods<NewJob> {
   /** True if `open` found that this broker cannot store records, for example because its schema is old. */
   readonly lacksRecords?: boolean | undefined;
   /**
-   * True if the broker has to read the whole queue to find a job. Eddy then refuses `overlap: "skip"`, never
+   * True if the broker has to read the whole queue to find a job without `records`. Eddy then never
    * searches for schedules that were stored as jobs, and writes no record before the first schedule.
    */
   readonly lacksJobIndex?: boolean | undefined;

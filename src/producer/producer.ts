@@ -525,7 +525,8 @@ export class Producer {
         this.#callsInLine -= 1;
       }
     }
-    if (!supports(this.#broker, "lastingIds")) this.#assertIdsLast(definition, jobs);
+    if (!supports(this.#broker, "lastingIds") && !supports(this.#broker, "commit"))
+      this.#assertIdsLast(definition, jobs);
     const queue = await this.#queues.get(definition);
     const { maxBodyBytes, maxEnqueue } = queue.limits;
     const sizes = sizesWithin(maxBodyBytes, this.#broker, queue, jobs);

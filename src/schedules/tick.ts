@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { MAIN_RECORD, type QueueRecord, type RecordPage } from "../broker.ts";
+import { MAIN_RECORD, offers, type QueueRecord, type RecordPage } from "../broker.ts";
 import { describeThrown } from "../errors.ts";
 import { isOfRuns } from "../workflow/sweep.ts";
 import { advance } from "./advance.ts";
@@ -74,7 +74,12 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog, ski
       log("error", skipReason, nameInRecord(name), new Error(skipReason));
       return store.change(name, version, next && { ...next, last });
     }
-    const jobs = (skipsOverlap ? runs.slice(-1) : runs).map((at) => toDueJob(entry, at));
+    // The next tick looks this job up. A broker without an index finds a job with `records` quickly.
+    const findable = skipsOverlap && !offers(store.queue, "jobIndex") && { records: [] };
+    const jobs = (skipsOverlap ? runs.slice(-1) : runs).map((at) => ({
+      ...toDueJob(entry, at),
+      ...findable,
+    }));
     const tick = { ...store.change(name, version, next), jobs };
     if (!skipsOverlap || last === undefined || next === undefined || jobs.length === 0) return tick;
     return { ...tick, overlap: { id: toDueJob(entry, last).id, skipped: { ...next, last } } };

@@ -4,11 +4,13 @@
  * @module
  */
 
-import type { JetStreamApi } from "../api.ts";
+import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { allEnded, getMessage } from "../batched.ts";
 import { listContents } from "../contents.ts";
-import { hasTurn, makeReady } from "../parked.ts";
+import { readEnvelope } from "../envelope.ts";
+import { makeReady } from "../parked.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import { hasTies } from "../tracking/record.ts";
 import type { JobRecords } from "../tracking/records.ts";
 
 /** The most jobs of a level that are moved at once. */
@@ -37,14 +39,22 @@ export async function moveDueJobs(
   const subjects = delayed.due(clock.earliest(queue.now()), Math.min(wanted, MAX_MOVED));
   if (subjects.length === 0) return false;
   const found = await allEnded(subjects.map((one) => getMessage(api, names.jobs, { last_by_subj: one })));
+  // Another worker has moved the missing ones.
+  const tracked = found.filter((one) => one !== undefined).filter((one) => needsRecord(queue, one));
+  const waking = records.wake(api, tracked);
   await allEnded(
     subjects.map(async (subject, at) => {
       const parked = found[at];
-      // Otherwise another worker has moved it.
-      if (parked !== undefined)
-        await (hasTurn(parked) ? records.wake(api, parked) : makeReady(queue, api, parked));
+      if (parked !== undefined) await (waking[tracked.indexOf(parked)] ?? makeReady(queue, api, parked));
       delayed.remove(subject);
     }),
   );
   return true;
+}
+
+/** A worker without permission for the state runs a job whose record only served its id during the delay. */
+function needsRecord({ store }: NatsQueueState, { headers }: StoredMessage): boolean {
+  const envelope = readEnvelope(headers);
+  const { turn, request, key } = envelope;
+  return turn !== undefined && !(store.isDenied && request && key === undefined && !hasTies(envelope));
 }

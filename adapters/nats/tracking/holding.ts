@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import {
   type Delivery,
   MEMBER_HEADER,
@@ -16,14 +17,16 @@ import { lacksSave } from "../../kit/lost_saves.ts";
 import { hasUnseen, isOverAlready } from "../../kit/messages.ts";
 import type { JetStreamApi } from "../api.ts";
 import { destinationOf } from "../destination.ts";
-import { hasOwnId, type Identity, identifyDelivered, locationOf } from "../identity.ts";
+import { hasOwnId, type Identity, identifyDelivered, isSameLocation, locationOf } from "../identity.ts";
+import { isStopping } from "../keys/stopping.ts";
 import type { HeldDelivery } from "../leases.ts";
 import type { PulledJob } from "../message.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { NatsRecords } from "../schedules/records.ts";
+import { isWaiting, type UniqueIds } from "../unique/unique_ids.ts";
 import { withEffects } from "./outbox.ts";
 import { ended, isTracked, type JobRecord, jobRecordKey, withMessage, withWait } from "./record.ts";
-import type { JobEntry, JobRecords } from "./records.ts";
+import type { AtHand, JobEntry, JobRecords } from "./records.ts";
 
 /** The saved fields that any job may get. They travel in a header, so a job that only fails stays plain. */
 const PLAIN_FIELDS: ReadonlySet<string> = new Set<keyof Saved>([
@@ -62,9 +65,11 @@ export class Holding {
   readonly #queue: NatsQueueState;
   readonly #records: JobRecords;
   readonly #queueRecords: NatsRecords;
+  readonly #uniqueIds: UniqueIds;
   readonly #holds = new WeakMap<PulledJob, Hold>();
 
-  constructor(queue: NatsQueueState, records: JobRecords, queueRecords: NatsRecords) {
+  constructor(queue: NatsQueueState, records: JobRecords, queueRecords: NatsRecords, uniqueIds: UniqueIds) {
+    this.#uniqueIds = uniqueIds;
     this.#queue = queue;
     this.#records = records;
     this.#queueRecords = queueRecords;
@@ -90,7 +95,7 @@ export class Holding {
         known ?? null,
       )) as JobEntry;
       if (entry.value.holder !== hold.holder || entry.value.state !== "held") {
-        await this.#records.finish(api, entry, { body: message.body });
+        await this.#letGo(api, hold, entry, { body: message.body });
         return false;
       }
       this.#saw(message, hold, entry);
@@ -144,6 +149,12 @@ export class Holding {
       verdict.writes && !hold.hasCommitted
         ? await this.#queueRecords.commit(api, verdict.writes, async () => false)
         : [];
+    // The result would be shown in place of the next job with this id.
+    const hasNext =
+      identity.unique &&
+      verdict.kind === "ack" &&
+      (verdict.keep ?? message.signals) &&
+      (await this.#uniqueIds.jobsOf(api, identity.id)).some(({ value }) => isWaiting(value));
     let isNew = false;
     const change = (stored: JobRecord | undefined): JobRecord | undefined => {
       const isFirst = hold.entry === undefined && !isTracked(stored);
@@ -153,7 +164,11 @@ export class Holding {
       // A first write still has to take the record over.
       if (verdict.kind !== "save" && hasUnseen(verdict, record.signals)) return isFirst ? record : undefined;
       isNew = true;
-      if (verdict.kind !== "save") return this.#decided(api, record, held, { ...verdict, writes });
+      if (verdict.kind !== "save")
+        return {
+          ...this.#decided(api, record, held, { ...verdict, writes }),
+          ...(hasNext && { ending: undefined }),
+        };
       if (verdict.saved === record.saved) return record;
       const saved = verdict.saved > (record.saved ?? "") ? verdict.saved : record.saved;
       return this.#withEffects({ ...record, saved }, { ...verdict, writes });
@@ -174,8 +189,15 @@ export class Holding {
     if (isUnseen) return { result: "unseen", mustAck: false };
     hold.hasCommitted ||= isOurs;
     const isStale = withMessage(entry.value, identity) === undefined;
-    if (isStale) await this.#records.finish(api, entry, { body: message.body, isNew });
+    if (isStale) await this.#letGo(api, hold, entry, { body: message.body, isNew });
     return { result: hold.hasCommitted ? "done" : "lost", mustAck: isStale };
+  }
+
+  /** Carries out the record of a message that is about to be acked. That ends a cancelled job's turn. */
+  async #letGo(api: JetStreamApi, { identity }: Hold, entry: JobEntry, atHand: AtHand): Promise<void> {
+    if (isStopping(entry.value) && isSameLocation(entry.value.message, identity.location))
+      await this.#records.change(api, entry, (record) => ({ ...record, isInTurn: undefined }));
+    else await this.#records.finish(api, entry, atHand);
   }
 
   #withEffects(record: JobRecord, verdict: Verdict | Save): JobRecord {
@@ -198,22 +220,30 @@ export class Holding {
     const isOver =
       verdict.kind === "retry" && wait !== undefined && isOverAlready(wait, record.signals ?? []);
     const turn = record.turn + 1;
-    const move = destinationOf(queue, api, held, isOver ? { ...verdict, delayMs: 0 } : verdict, { turn });
+    const keepsTurn =
+      verdict.kind === "retry"
+        ? verdict.keepsTurn || queue.throttle.ledger.value?.perKey?.ordered
+        : verdict.kind === "release";
+    const final =
+      verdict.kind === "retry" ? { ...verdict, keepsTurn, ...(isOver && { delayMs: 0 }) } : verdict;
+    const move = destinationOf(queue, api, held, final, { turn });
     const { state } = locationOf(queue.names, move.subject, 0);
     const awaited = state === "delayed" ? wait?.names : undefined;
-    const keepIdMs = verdict.kind === "dead" ? verdict.keepIdMs : undefined;
+    const keepIdMs = verdict.kind === "dead" && !record.unique ? verdict.keepIdMs : undefined;
     return {
       ...(wait === undefined ? next : withWait(next, wait)),
       state,
       turn,
       move,
       awaited,
+      isInTurn: keepsTurn ? record.isInTurn : undefined,
       idKeptUntil: keepIdMs && queue.clock.latest(queue.now()) + keepIdMs,
     };
   }
 
   #saw(message: PulledJob, hold: Hold, entry: JobEntry): void {
     hold.entry = entry;
+    message.key = entry.value.key;
     message.saved = entry.value.saved;
     message.signals = entry.value.signals;
   }
@@ -252,9 +282,9 @@ function takenOver(
 function acked(record: JobRecord, delivery: Delivery, verdict: Verdict & { kind: "ack" }): JobRecord {
   const { id, uid, saved, signals } = record;
   const { keep } = verdict;
-  const keepIdMs = hasOwnId(uid) ? verdict.keepIdMs : undefined;
+  const keepIdMs = hasOwnId(uid) && !record.unique ? verdict.keepIdMs : undefined;
   if ((keep ?? signals ?? keepIdMs) === undefined) return ended(record, "done");
-  const { attempt: attempts, enqueuedAt, priority, headers } = delivery;
+  const { attempt: attempts, enqueuedAt, priority, headers, key } = delivery;
   const job = {
     id,
     state: "done",
@@ -262,6 +292,7 @@ function acked(record: JobRecord, delivery: Delivery, verdict: Verdict & { kind:
     enqueuedAt,
     priority,
     headers,
+    ...(key !== undefined && { key }),
     ...(saved !== undefined && { saved }),
   } as const;
   return {

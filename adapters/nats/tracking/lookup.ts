@@ -3,12 +3,14 @@
  *
  * @module
  */
+
 import type { JobState, PeekedJob } from "../../../src/broker.ts";
 import { BrokerError } from "../../kit/core.ts";
 import { type GroupRecord, UNFINISHED } from "../../kit/groups.ts";
 import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { hasOwnId, identifyStored, type Location } from "../identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import type { UniqueIds } from "../unique/unique_ids.ts";
 import type { Groups } from "./groups.ts";
 import { isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
@@ -18,6 +20,9 @@ import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
 export const USE_INDEX = "Enqueue such jobs with the NATS option index: true, or ?index=true in the address";
 
 const ALL: readonly JobState[] = [...UNFINISHED, "dead", "done"];
+const FEW_RECORDS = 8;
+/** The id of a schedule's occurrence. */
+const OCCURRENCE = /@\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 
 type FoundNatsJob = { readonly state: JobState } & (
   | { readonly kind: "tracked"; readonly entry: JobEntry }
@@ -31,15 +36,25 @@ export class Lookup {
   readonly #records: JobRecords;
   readonly #results: Results;
   readonly #groups: Groups;
+  readonly #uniqueIds: UniqueIds;
   readonly #jobs: Scan;
+  readonly #plainJobs: Scan;
   readonly #dead: Scan;
 
-  constructor(queue: NatsQueueState, records: JobRecords, results: Results, groups: Groups) {
+  constructor(
+    queue: NatsQueueState,
+    records: JobRecords,
+    results: Results,
+    groups: Groups,
+    uniqueIds: UniqueIds,
+  ) {
+    this.#uniqueIds = uniqueIds;
     this.#queue = queue;
     this.#records = records;
     this.#results = results;
     this.#groups = groups;
     this.#jobs = new Scan(queue.names, queue.names.jobs);
+    this.#plainJobs = new Scan(queue.names, queue.names.jobs, true);
     this.#dead = new Scan(queue.names, queue.names.dead);
   }
 
@@ -53,12 +68,29 @@ export class Lookup {
     id: string,
     states: readonly JobState[] = ALL,
   ): Promise<FoundNatsJob | undefined> {
-    const entries = await this.#records.withId(api, id);
+    const entries = await this.#entriesOf(api, id, states);
     const isPurged = await Promise.all(entries.map((entry) => this.#isPurged(api, entry)));
     // A purged job comes last, so that it hides no later job with its id.
     const others = entries.filter((_, at) => !isPurged[at]);
     const found = await this.#find(api, id, states, others);
     return found ?? (isPurged.includes(true) ? this.#find(api, id, states, entries) : undefined);
+  }
+
+  /** Each replaced job leaves a tombstone for a while. Their id's note leads past them. */
+  async #entriesOf(api: JetStreamApi, id: string, states: readonly JobState[]): Promise<JobEntry[]> {
+    const { store } = this.#queue;
+    const read = async (): Promise<JobEntry[]> => {
+      const keys = await store.keys(api, jobRecordKey({ id, uid: "*" }));
+      const listed =
+        keys.length > FEW_RECORDS && !states.every((one) => one === "dead")
+          ? await this.#uniqueIds.jobsOf(api, id)
+          : [];
+      if (listed.length > 0) return listed;
+      return (await Promise.all(keys.map((key) => store.read<JobRecord>(api, key)))).flatMap(
+        (one) => one ?? [],
+      );
+    };
+    return this.#records.withoutRevived(api, read());
   }
 
   async #find(
@@ -74,7 +106,9 @@ export class Lookup {
     const tracked = (state: JobState): FoundNatsJob | undefined =>
       states.includes(state) ? all.find((one) => one?.state === state) : undefined;
     const unfinished = UNFINISHED.map(tracked).find(Boolean);
-    if (unfinished !== undefined) return unfinished;
+    // A schedule that skips overlaps asks like this, and its occurrences have records.
+    const isForOverlap = OCCURRENCE.test(id) && states.join() === "held,ready,delayed";
+    if (unfinished !== undefined || isForOverlap) return unfinished;
 
     const [kept, group] = await Promise.all([
       this.#results.find(api, id),
@@ -103,7 +137,7 @@ export class Lookup {
         : undefined;
     const found = await this.#despiteRedrives(
       async () =>
-        (await scanned(this.#jobs, UNFINISHED)) ??
+        (await scanned(this.#plainJobs, UNFINISHED)) ??
         pending ??
         tracked("dead") ??
         (await scanned(this.#dead, ["dead"])),

@@ -7,6 +7,7 @@
  *
  * @module
  */
+
 import {
   type JobRef,
   type JobState,
@@ -20,6 +21,7 @@ import { isAwaited, messagesOfDeleted, signalsAfter } from "../../kit/messages.t
 import type { MoveDestination } from "../destination.ts";
 import { type Identity, isSameLocation, type Location } from "../identity.ts";
 import { toToken } from "../names.ts";
+import type { StoredEntry } from "../state/store.ts";
 import { type HasOutbox, withEffects } from "./outbox.ts";
 import type { AckRemains } from "./results.ts";
 
@@ -29,7 +31,7 @@ const MAX_FORMER = 4;
 /** How many forgotten answers a record still recognises. Each save uploads their hashes. */
 const MAX_FORGOTTEN = 64;
 
-export interface JobRecord extends HasOutbox {
+export interface JobRecord extends HasOutbox, Pick<Identity, "key" | "unique"> {
   readonly id: string;
   readonly uid: string;
   /** The headers that name its parent and its group. */
@@ -45,6 +47,8 @@ export interface JobRecord extends HasOutbox {
   readonly move?: MoveDestination | "ready" | undefined;
   /** True if it is to be made ready after that move. */
   readonly isWoken?: boolean | undefined;
+  /** True while it has its key's turn. See `keys/turns.ts`. */
+  readonly isInTurn?: boolean | undefined;
   /** Names the delivery that has the job, or had it last. */
   readonly holder?: string | undefined;
   /** That delivery's attempt. */
@@ -66,13 +70,15 @@ export interface JobRecord extends HasOutbox {
   readonly ending?: AckRemains | undefined;
 }
 
+export type JobRecordReader = (key: string) => Promise<StoredEntry<JobRecord> | undefined>;
+
 export function jobRecordKey({ id, uid }: Pick<Identity, "id" | "uid">): string {
   return `${JOB}.${toToken(id)}.${uid}`;
 }
 
-export function untracked({ id, uid, headers }: Pick<Identity, "id" | "uid" | "headers">): JobRecord {
+export function untracked({ id, uid, key, unique, headers }: Omit<Identity, "turn" | "location">): JobRecord {
   const ties = Object.entries(headers).filter(([name]) => name === MEMBER_HEADER || name === PARENT_HEADER);
-  return { id, uid, ties: Object.fromEntries(ties), state: "untracked", turn: 0 };
+  return { id, uid, key, unique, ties: Object.fromEntries(ties), state: "untracked", turn: 0 };
 }
 
 export function hasTies({ headers }: Pick<Identity, "headers">): boolean {
@@ -110,8 +116,9 @@ export function isSettling(record: JobRecord): boolean {
 /** Returns the record with this message as the job's own, or undefined if the message is stale. */
 export function withMessage(stored: JobRecord | undefined, identity: Identity): JobRecord | undefined {
   const { location, turn = 0 } = identity;
-  const record = stored ?? untracked(identity);
+  let record = stored ?? untracked(identity);
   if (hasEnded(record) || turn < record.turn) return undefined;
+  if (record.key !== undefined && location.state === "ready") record = { ...record, isInTurn: true };
   // A message is published only after the effects of its turn.
   if (record.move !== undefined) return { ...arrived(record, location), turn, outbox: undefined };
   if (isSameLocation(record.message, location)) return record;
@@ -143,8 +150,18 @@ export function woken(record: JobRecord): JobRecord {
   const { state, turn, ties, move } = record;
   if (state !== "delayed" && state !== "dead") return record;
   if (move !== undefined) return { ...record, isWoken: true };
+  if (record.message?.isInLine) return record;
+  const isInTurn = state === "dead" ? undefined : record.isInTurn;
   return withEffects<JobRecord>(
-    { ...record, state: "ready", turn: turn + 1, move: "ready", isWoken: undefined, awaited: undefined },
+    {
+      ...record,
+      state: "ready",
+      turn: turn + 1,
+      move: "ready",
+      isInTurn,
+      isWoken: undefined,
+      awaited: undefined,
+    },
     { toGroups: state === "dead" ? messagesOf(ties[MEMBER_HEADER], "revived") : [] },
   );
 }
@@ -165,14 +182,14 @@ export function withWait(record: JobRecord, wait: Wait): JobRecord {
 
 /** Returns a tombstone. It stops stale messages and late writes until the sweeper removes it. */
 export function ended(record: JobRecord, state: "done" | "cancelled"): JobRecord {
-  const { id, uid, turn, message, former, move, holder, outbox } = record;
-  return { id, uid, ties: {}, state, turn, message, former, move, holder, outbox };
+  const { id, uid, key, turn, message, former, move, holder, outbox } = record;
+  return { id, uid, key, ties: {}, state, turn, message, former, move, holder, outbox };
 }
 
 export function cancelled(record: JobRecord, queue: string): JobRecord {
-  const { id, ties, children, state } = record;
+  const { id, ties, children, state, isInTurn } = record;
   return withEffects(
-    { ...ended(record, "cancelled"), wasHeld: state === "held" },
+    { ...ended(record, "cancelled"), wasHeld: state === "held", isInTurn },
     {
       toJobs: messagesOfDeleted({ queue, id }, ties, children),
       toGroups: messagesOf(ties[MEMBER_HEADER], state === "dead" ? "discarded" : "cancelled"),

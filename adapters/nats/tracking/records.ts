@@ -12,6 +12,8 @@ import { getMessage, publishMessage, removeMessage } from "../batched.ts";
 import { parseLater } from "../delayed/subjects.ts";
 import { HEADER, readEnvelope, toNats } from "../envelope.ts";
 import { identifyStored, isSameLocation, type Location, locationOf, uidOf } from "../identity.ts";
+import { isStopping, noteStopping } from "../keys/stopping.ts";
+import type { KeyTurns } from "../keys/turns.ts";
 import { rawBodyOf } from "../message.ts";
 import { readyCopy } from "../parked.ts";
 import type { Publication } from "../publish.ts";
@@ -47,8 +49,10 @@ export class JobRecords {
   readonly #queue: NatsQueueState;
   readonly #results: Results;
   readonly #carryOut: CarryOut;
+  readonly #turns: KeyTurns;
 
-  constructor(queue: NatsQueueState, results: Results, carryOut: CarryOut) {
+  constructor(queue: NatsQueueState, results: Results, carryOut: CarryOut, turns: KeyTurns) {
+    this.#turns = turns;
     this.#queue = queue;
     this.#results = results;
     this.#carryOut = carryOut;
@@ -81,23 +85,42 @@ export class JobRecords {
     if (entry !== undefined && !isSettling(entry.value)) await this.finish(api, entry);
   }
 
-  /** Makes the job of a parked message ready, and removes the message. Returns false if it was stale. */
-  async wake(api: JetStreamApi, parked: StoredMessage): Promise<boolean> {
+  /** Makes the jobs of parked messages ready, and removes the messages. Returns false for each stale one. */
+  wake(api: JetStreamApi, messages: readonly StoredMessage[]): Promise<boolean>[] {
     const { store, names } = this.#queue;
-    const identity = identifyStored(names, parked);
-    let isWoken = false;
-    const entry = await store.update<JobRecord>(api, jobRecordKey(identity), (stored) => {
-      const record = withMessage(stored, identity);
-      isWoken = record !== undefined;
-      return record && woken(record);
+    const deciding = messages.map(async (parked) => {
+      const identity = identifyStored(names, parked);
+      let isWoken = false;
+      const entry = await store.update<JobRecord>(api, jobRecordKey(identity), (stored) => {
+        const record = withMessage(stored, identity);
+        isWoken = record !== undefined;
+        return record && woken(record);
+      });
+      return { parked, stream: identity.location.stream, entry, isWoken };
     });
-    if (entry !== undefined && !isSettling(entry.value)) await this.finish(api, entry, { parked });
-    if (!isWoken) await removeMessage(api, identity.location.stream, parked.sequence);
-    return isWoken;
+    // The copies leave together, so that a conflict over one record does not change their order.
+    const decided = Promise.allSettled(deciding);
+    return deciding.map(async (decision) => {
+      const { parked, stream, entry, isWoken } = await decided.then(() => decision);
+      if (entry !== undefined && !isSettling(entry.value)) await this.finish(api, entry, { parked });
+      if (!isWoken) await removeMessage(api, stream, parked.sequence);
+      return isWoken;
+    });
   }
 
-  /** Carries out a record's effects, and then its move. */
-  async finish(api: JetStreamApi, first: JobEntry, atHand: AtHand = {}): Promise<void> {
+  /** Carries out a record's effects, and then its move. Then its key goes on. */
+  async finish(api: JetStreamApi, entry: JobEntry, atHand: AtHand = {}): Promise<void> {
+    const { value: changed } = entry;
+    const { key, state } = changed;
+    const hasAdvanced = await this.#finish(api, entry, atHand);
+    if (isStopping(changed)) await noteStopping(this.#queue, api, changed);
+    else if (key !== undefined && state !== "held" && !hasAdvanced)
+      await this.#turns.advance(api, { key, changed });
+  }
+
+  /** Returns true if the job has joined its key's line, and the key was advanced. */
+  async #finish(api: JetStreamApi, first: JobEntry, atHand: AtHand): Promise<boolean> {
+    let hasAdvanced = false;
     const { store, name } = this.#queue;
     const { key } = first;
     let entry: JobEntry | undefined = first;
@@ -105,7 +128,7 @@ export class JobRecords {
       const record: JobRecord = entry.value;
       const { id, outbox, ending, move, turn } = record;
       // The job has gone on, and this is another worker's verdict.
-      if (record.holder !== first.value.holder && isSettling(record)) return;
+      if (record.holder !== first.value.holder && isSettling(record)) return false;
       if (outbox !== undefined) await this.#carryOut(api, { queue: name, key }, outbox);
       if (ending !== undefined)
         await this.#results.add(api, id, ending, (await this.#body(api, record, atHand)) ?? "");
@@ -113,7 +136,7 @@ export class JobRecords {
       await this.discard(api, record, leavingTrail(record));
       const copy = move && (await this.#copy(api, record, atHand));
       // Another client has finished the move, or the message was purged. The sweeper sees to the latter.
-      if (move !== undefined && copy === undefined) return;
+      if (move !== undefined && copy === undefined) return false;
       const finished = (stored: JobRecord | undefined): JobRecord | undefined => {
         if (stored?.turn !== turn || !isPending(stored)) return undefined;
         const next = { ...withoutEffects(stored, outbox), ...(ending && { ending: undefined }) };
@@ -121,6 +144,11 @@ export class JobRecords {
         return stored.isWoken ? woken(arrived(next, copy)) : arrived(next, copy);
       };
       entry = await store.update(api, key, finished, entry);
+      if (copy?.isInLine && record.key !== undefined && entry !== undefined && !hasEnded(entry.value)) {
+        // Until the old message is removed, it makes another worker repeat this after a crash.
+        await this.#turns.advance(api, { key: record.key, changed: entry.value });
+        hasAdvanced = true;
+      }
       // The old message of an urgent job may be a ready one.
       if (move === "ready" && isUrgent(record.signals)) await this.discard(api, record, record.message);
       else if (move === "ready" && record.message)
@@ -129,6 +157,7 @@ export class JobRecords {
     if (entry?.value.state === "cancelled" && !entry.value.wasHeld)
       await this.discard(api, entry.value, entry.value.message);
     if (entry?.value.state === "ready" && isUrgent(entry.value.signals)) await this.#urge(api, entry);
+    return hasAdvanced;
   }
 
   /** Moves a ready job to the urgent ones, if the queue has a rate. */
@@ -198,7 +227,10 @@ export class JobRecords {
     const { parked } = atHand;
     const isAtHand = parked && isSameLocation(message, locationOf(names, parked.subject, parked.sequence));
     const stored = isAtHand ? parked : await this.load(api, record, message);
-    return stored && readyCopy(names, stored, turn, this.#queue.consumers.bySubject(stored.subject)?.level);
+    const urgent = stored && this.#queue.consumers.bySubject(stored.subject)?.level;
+    return (
+      stored && readyCopy(names, stored, { turn, urgent, line: record.isInTurn ? undefined : record.key })
+    );
   }
 
   async #body(api: JetStreamApi, record: JobRecord, { body }: AtHand): Promise<RawBody | undefined> {

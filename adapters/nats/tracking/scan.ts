@@ -4,14 +4,18 @@
  *
  * @module
  */
+
 import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { batched, getMessage } from "../batched.ts";
+import { periodTails, SHORT_TAILS } from "../delayed/subjects.ts";
 import { identifyStored } from "../identity.ts";
 import type { QueueNames } from "../names.ts";
 import { walk } from "../walk.ts";
 
 /** Of a stream with more messages, only the newest are read. */
 export const MAX_SCANNED = 10_000;
+/** Reading this many messages is as cheap as avoiding them. */
+const FEW_MESSAGES = 32;
 /** How many of the newest sequences are read before all others. Most lookups are for a new job. */
 const NEWEST = [8, 1_000];
 /** How often a search reads the messages that came meanwhile. A busy stream always has more. */
@@ -43,6 +47,7 @@ export class Scan {
   removed = 0;
   readonly #names: QueueNames;
   readonly #stream: string;
+  readonly #isForPlainJobs: boolean;
   readonly #sequences = new Map<string, Set<number>>();
   readonly #searches = new Set<Search>();
   #created = "";
@@ -51,7 +56,9 @@ export class Scan {
   #to = 0;
   #reading: Promise<unknown> = Promise.resolve();
 
-  constructor(names: QueueNames, stream: string) {
+  /** @param isForPlainJobs true to pass over the subjects whose jobs all have records. */
+  constructor(names: QueueNames, stream: string, isForPlainJobs = false) {
+    this.#isForPlainJobs = isForPlainJobs;
     this.#names = names;
     this.#stream = stream;
   }
@@ -117,24 +124,53 @@ export class Scan {
     this.removed = state.last_seq - state.messages;
     if (state.messages === 0) return "exact";
     const end = state.last_seq + 1;
-    const isLong = state.messages > MAX_SCANNED;
+    const { filters, messages } = await this.#worthReading(api, state.messages);
+    const isLong = messages > MAX_SCANNED;
     const from = Math.max(state.first_seq, end - (isLong ? Math.min(count, Math.max(...NEWEST)) : count));
     const isOutdated = created !== this.#created || end < this.#to || this.#sequences.size > 3 * MAX_SCANNED;
     if (isOutdated) this.#sequences.clear();
     if (isOutdated || (isLong && end - this.#to > MAX_SCANNED))
       [this.#created, this.#from, this.#to] = [created, end, end];
-    const hasAllNewer = await this.#readRange(api, this.#to, end);
+    const hasAllNewer = await this.#readRange(api, filters, this.#to, end);
     this.#to = end;
-    const hasAllOlder = await this.#readRange(api, from, this.#from);
+    const hasAllOlder = await this.#readRange(api, filters, from, this.#from);
     this.#from = Math.min(from, this.#from);
     return this.#from > state.first_seq ? "part" : hasAllNewer && hasAllOlder ? "exact" : "whole";
   }
 
+  /** Returns the filters to read with, and how many of the stream's messages match them. */
+  async #worthReading(api: JetStreamApi, all: number): Promise<{ filters: string[]; messages: number }> {
+    if (!this.#isForPlainJobs || all <= FEW_MESSAGES) return { filters: [">"], messages: all };
+    const { subject } = this.#names;
+    const ready = ["", ".*", ".returned.*"].map((tail) => subject + tail);
+    const delayed = [SHORT_TAILS, periodTails([], { kind: "plain" })].map((tail) => subject + tail);
+    const counts = await Promise.all([
+      ...ready.map(async (filter) => sumOf([...(await api.subjects(this.#stream, filter)).values()])),
+      ...delayed.map((filter) => api.countSubjects(this.#stream, filter)),
+    ]);
+    const messages = sumOf(counts);
+    const filters = [...ready, ...delayed].filter((_, at) => counts[at]);
+    return { filters: all - messages <= FEW_MESSAGES && messages > FEW_MESSAGES ? [">"] : filters, messages };
+  }
+
   /** Returns true if the range has no gaps, so that no job can have left it unseen. */
-  async #readRange(api: JetStreamApi, from: number, to: number): Promise<boolean> {
+  async #readRange(
+    api: JetStreamApi,
+    filters: readonly string[],
+    from: number,
+    to: number,
+  ): Promise<boolean> {
     if (from >= to) return true;
+    return (
+      sumOf(await Promise.all(filters.map((filter) => this.#readMatches(api, filter, from, to)))) ===
+      to - from
+    );
+  }
+
+  /** Returns how many messages of the range match. */
+  async #readMatches(api: JetStreamApi, filter: string, from: number, to: number): Promise<number> {
     let inRange = 0;
-    for await (const page of walk(api, this.#stream, ">", from)) {
+    for await (const page of walk(api, this.#stream, filter, from)) {
       inRange += page.filter(({ sequence }) => sequence < to).length;
       for (const stored of page) {
         if (stored.subject.startsWith(`${this.#names.subject}.state.`)) continue;
@@ -144,6 +180,10 @@ export class Scan {
       }
       if (page.some(({ sequence }) => sequence >= to - 1)) break;
     }
-    return inRange === to - from;
+    return inRange;
   }
+}
+
+function sumOf(counts: readonly number[]): number {
+  return counts.reduce((sum, count) => sum + count, 0);
 }

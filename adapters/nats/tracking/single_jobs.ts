@@ -123,7 +123,9 @@ export class NatsSingleJobs {
 
   async runNow(api: JetStreamApi, id: string): Promise<JobState | undefined> {
     const { queue, lookup, records, groups } = this.#deps;
-    const found = await lookup.find(api, id);
+    let found = await lookup.find(api, id);
+    if (found?.kind === "tracked" && found.state === "held" && found.entry.value.unique)
+      found = (await lookup.find(api, id, ["ready", "delayed"])) ?? found;
     if (found?.kind === "pending") await groups.send(api, messageForPending(found.group, "runNow"));
     if (found?.kind === "tracked" && found.state !== "held") {
       const { turn } = found.entry.value;

@@ -7,10 +7,15 @@
  *
  * @module
  */
+
 import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { allEnded } from "../batched.ts";
+import { STOPPING } from "../keys/stopping.ts";
+import { KEY, type KeyTurns } from "../keys/turns.ts";
+import { fromToken } from "../names.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { PART, type StateEntry } from "../state/store.ts";
+import { UNIQUE, type UniqueIds } from "../unique/unique_ids.ts";
 import { walk } from "../walk.ts";
 import { GROUP, type GroupState, type Groups } from "./groups.ts";
 import type { Lookup } from "./lookup.ts";
@@ -33,6 +38,8 @@ interface SweeperDeps {
   readonly results: Results;
   readonly groups: Groups;
   readonly lookup: Lookup;
+  readonly turns: KeyTurns;
+  readonly uniqueIds: UniqueIds;
 }
 
 export class Sweeper {
@@ -114,9 +121,15 @@ export class Sweeper {
     message: StoredMessage,
     wasVisited: boolean,
   ): Promise<StateEntry<unknown> | undefined> {
-    const { queue, groups } = this.#deps;
-    const [kind] = queue.store.keyOf(message.subject).split(".");
+    const { queue, groups, turns, uniqueIds } = this.#deps;
+    const [kind, token = ""] = queue.store.keyOf(message.subject).split(".");
     if (kind === PART) await queue.store.removeUnusedPart(api, message);
+    if (kind === KEY) await turns.advance(api, { key: fromToken(token), isRepair: true });
+    if (
+      kind === STOPPING ||
+      (kind === UNIQUE && (await uniqueIds.jobsOf(api, fromToken(token))).length === 0)
+    )
+      return queue.store.entryOf(api, message);
     const entry = kind === JOB || kind === GROUP ? await queue.store.entryOf(api, message) : undefined;
     if (entry === undefined) return undefined;
     try {

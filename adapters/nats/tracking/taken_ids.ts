@@ -41,6 +41,11 @@ export class TakenIds {
     return this.#known.hasRecords;
   }
 
+  /** Call before an enqueue with `unique`. The server does not remember the ids of such jobs. */
+  expectRecords({ session }: JetStreamApi): void {
+    this.#known = { session, at: this.#queue.now(), hasRecords: true };
+  }
+
   /** Call while the queue opens. That usually saves the first enqueue with an id a round trip. */
   async lookAhead(api: JetStreamApi): Promise<void> {
     const { store } = this.#queue;
@@ -103,7 +108,7 @@ export class TakenIds {
     const { store } = this.#queue;
     for await (const page of store.pages<JobRecord>(api, jobRecordKey({ id: job.id, uid: "*" }))) {
       for (const { key, revision, value } of page) {
-        if (!(await this.#keepsId(api, value))) continue;
+        if ((job.unique && value.unique) || !(await this.#keepsId(api, value))) continue;
         const stored = await this.#records.load(api, value, value.message);
         // A repeat of the job's own request is no duplicate.
         if (stored !== undefined) return readEnvelope(stored.headers).request !== name;

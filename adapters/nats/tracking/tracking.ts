@@ -4,9 +4,11 @@
  *
  * @module
  */
+import { KeyTurns } from "../keys/turns.ts";
 import type { Provisioning } from "../provisioning.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { NatsRecords } from "../schedules/records.ts";
+import { UniqueIds } from "../unique/unique_ids.ts";
 import { Effects } from "./effects.ts";
 import { Groups } from "./groups.ts";
 import { Holding } from "./holding.ts";
@@ -24,6 +26,8 @@ export class Tracking {
   readonly queue: NatsQueueState;
   readonly provisioning: Provisioning;
   readonly results: Results;
+  readonly turns: KeyTurns;
+  readonly uniqueIds: UniqueIds;
   readonly records: JobRecords;
   readonly groups: Groups;
   readonly holding: Holding;
@@ -42,14 +46,16 @@ export class Tracking {
     this.queue = queue;
     this.provisioning = provisioning;
     this.results = new Results(queue);
-    this.records = new JobRecords(queue, this.results, carryOut);
+    this.turns = new KeyTurns(queue);
+    this.records = new JobRecords(queue, this.results, carryOut, this.turns);
+    this.uniqueIds = new UniqueIds(queue, this.records);
     this.groups = new Groups(queue, carryOut, peer, this.results);
     this.takenIds = new TakenIds(queue, this.records);
-    this.intake = new Intake(queue, provisioning, this.groups, this.takenIds, this.results);
+    this.intake = new Intake(this);
     this.queueRecords = new NatsRecords(queue, this.intake);
-    this.holding = new Holding(queue, this.records, this.queueRecords);
+    this.holding = new Holding(queue, this.records, this.queueRecords, this.uniqueIds);
     this.mail = new Mail(queue, this.records);
-    this.lookup = new Lookup(queue, this.records, this.results, this.groups);
+    this.lookup = new Lookup(queue, this.records, this.results, this.groups, this.uniqueIds);
     this.singleJobs = new NatsSingleJobs(this);
     this.sweeper = new Sweeper(this);
   }

@@ -4,7 +4,8 @@ import { ACK, ids, job, put, settle, take } from "../../../adapters/conformance/
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
 
-const nats = natsForFile();
+// Later versions need no message to read their clock.
+const nats = natsForFile({ version: "2.9" });
 
 async function limit(name: string, max_msgs: number): Promise<void> {
   const { config } = await nats.operator.api<{ config: object }>(`STREAM.INFO.EDDY_JOBS_${name}`);
@@ -69,7 +70,7 @@ test("if a full stream accepts no clock message, an old one is not used", async 
     { subjects_filter: `eddy.jobs.${name}.later.>` },
   );
   const [first, second] = Object.keys(due.state.subjects)
-    .map((subject) => Number(subject.split(".")[4]))
+    .map((subject) => Number(subject.split(".").at(-3)))
     .sort((a, b) => a - b);
   expect((second as number) - (first as number)).toBeGreaterThanOrEqual(200);
 });

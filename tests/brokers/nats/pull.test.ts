@@ -41,9 +41,16 @@ test("a claim is one pull, for any number of jobs", async () => {
     await settle(queue, await take(queue, 16), ACK);
     expect(pulls).toBe(claims);
   }
-  // A claim that finds nothing and may not wait polls once more.
+  // A claim that finds nothing and may not wait polls once more, unless the stream is empty.
+  await until(
+    async () => (await nats.operator.api(`STREAM.INFO.EDDY_JOBS_${name}`)).state.messages === 0,
+    "it is empty",
+  );
   expect(await take(queue)).toEqual([]);
-  expect(pulls).toBe(9);
+  expect(pulls).toBe(8);
+  await put(queue, job("later", { delayMs: 600_000 }));
+  expect(await take(queue)).toEqual([]);
+  expect(pulls).toBe(10);
 });
 
 test("a status that ends a pull is an error and not a job, and a missing consumer is created again", async () => {

@@ -133,6 +133,8 @@ beforeAll(async () => {
     ({ name, permissions }) => `{ user: "${name}", password: "p", ${permissions} }`,
   );
   server = await startNats({
+    // Later versions need no message to read their clock.
+    version: "2.9",
     config: `authorization { users: [ { user: "all", password: "p" }\n${users.join("\n")} ] }`,
   });
 });

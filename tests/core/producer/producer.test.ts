@@ -110,7 +110,7 @@ describe("an id chosen by the caller", () => {
   });
 
   test("is rejected if the delay is longer than the broker remembers ids", async () => {
-    const { world, producer } = setUp({ lacks: ["lastingIds"] });
+    const { world, producer } = setUp({ lacks: ["lastingIds", "commit"] });
     const reminders = queue<unknown>("reminders", { dedupeWindowMs: 60_000 });
     const late = producer.enqueueMany(reminders, [{ body: 1 }, { body: 2, id: "x", delayMs: 60_001 }]);
     const error = await failure(late);

@@ -1,0 +1,157 @@
+/**
+ * The lines in which jobs wait for their key's turn. `turns.ts` decides when they leave.
+ *
+ * @module
+ */
+import { levelOf } from "../../kit/levels.ts";
+import { isUrgent } from "../../kit/messages.ts";
+import type { JetStreamApi, StoredMessage } from "../api.ts";
+import { allEnded, getMessage, MAX_READS, publishMessage, removeMessage } from "../batched.ts";
+import { FEW_SUBJECTS, type StreamContents } from "../contents.ts";
+import { priorityIn, readEnvelope } from "../envelope.ts";
+import { identifyStored, isSameLocation, locationOf } from "../identity.ts";
+import { keyOfLine, lineTail, type QueueNames } from "../names.ts";
+import { readyCopy } from "../parked.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import type { StateEntry } from "../state/store.ts";
+import {
+  arrived,
+  type JobRecord,
+  type JobRecordReader,
+  jobRecordKey,
+  withMessage,
+} from "../tracking/record.ts";
+
+/** How many keys one repair looks at. */
+const SAMPLE = 8;
+
+export interface WaitingJob {
+  readonly stored: StoredMessage;
+  /** Undefined if its producer has not written its record yet. */
+  readonly entry: StateEntry<JobRecord> | undefined;
+}
+
+/** Returns up to `count` messages of a key's line from a sequence on. Without a key, reads all lines. */
+export async function readLine(
+  { jobs, subject }: QueueNames,
+  api: JetStreamApi,
+  key?: string,
+  from = 1,
+  count = 1,
+): Promise<StoredMessage[]> {
+  const next_by_subj = subject + lineTail(key);
+  const found: StoredMessage[] = [];
+  // A request returns one message. While the messages are neighbours, more and more are asked for at once.
+  for (let width = 1; found.length < count; ) {
+    const [before, seq] = [found.length, (found.at(-1)?.sequence ?? from - 1) + 1];
+    const length = Math.min(width, count - before);
+    for (const one of await allEnded(
+      Array.from({ length }, (_, at) => getMessage(api, jobs, { seq: seq + at, next_by_subj })),
+    )) {
+      if (one === undefined) return found;
+      if (one.sequence > (found.at(-1)?.sequence ?? 0)) found.push(one);
+    }
+    width = 2 * (found.length - before);
+  }
+  return found;
+}
+
+interface LineView {
+  readonly key: string;
+  /** The line's first message, if it has one. */
+  readonly head: readonly StoredMessage[];
+  readonly read: JobRecordReader;
+  /** True for the key of a record whose job has a turn already. */
+  readonly isListed: (job: string) => boolean;
+}
+
+/** Returns up to `count` jobs that wait for a turn. Removes the stale messages before them. */
+export async function firstInLine(
+  { names }: NatsQueueState,
+  api: JetStreamApi,
+  { key, head, read, isListed }: LineView,
+  count: number,
+): Promise<{ stored: StoredMessage; record: JobRecord }[]> {
+  const found: { stored: StoredMessage; record: JobRecord }[] = [];
+  let passed = 0;
+  for (let page = head; page.length > 0; ) {
+    const checking = page.map(async (stored) => {
+      const identity = identifyStored(names, stored);
+      const known = (await read(jobRecordKey(identity)))?.value;
+      const record = withMessage(known, identity);
+      if (record !== undefined) return isListed(jobRecordKey(identity)) ? [] : [{ stored, record }];
+      // An earlier release may be copying it.
+      if (!(known?.move && isSameLocation(known.message, identity.location)))
+        await removeMessage(api, names.jobs, stored.sequence);
+      return [];
+    });
+    const waiting = (await allEnded(checking)).flat();
+    if (found.push(...waiting) >= count) break;
+    passed += page.length - waiting.length;
+    const from = (page.at(-1) as StoredMessage).sequence + 1;
+    page = await readLine(names, api, key, from, Math.max(count - found.length, Math.min(passed, MAX_READS)));
+  }
+  return found.slice(0, Math.max(0, count));
+}
+
+/** Makes a job ready that has got its turn. A worker that is faster takes the copy into the record itself. */
+export async function leaveLine(
+  queue: NatsQueueState,
+  api: JetStreamApi,
+  { stored, entry }: WaitingJob,
+): Promise<void> {
+  const { names, store, throttle } = queue;
+  const identity = identifyStored(names, stored);
+  const turn = (identity.turn ?? 0) + 1;
+  const passesRate = throttle.ledger.value?.rate !== undefined && isUrgent(entry?.value.signals);
+  const urgent = passesRate ? levelOf(priorityIn(readEnvelope(stored.headers))) : undefined;
+  const copy = readyCopy(names, stored, { turn, urgent });
+  const location = locationOf(names, copy.subject, (await publishMessage(api, copy)).sequence);
+  queue.stored(copy.subject);
+  const left = (known: JobRecord | undefined): JobRecord | undefined => {
+    const record = withMessage(known, identity);
+    return record && { ...arrived(record, location), state: "ready", turn, isInTurn: true };
+  };
+  await store.update(api, jobRecordKey(identity), left, entry ?? null);
+  await removeMessage(api, names.jobs, stored.sequence);
+}
+
+/** Returns the key that has waited longest, and a few others by chance. */
+export async function someWaitingKeys(queue: NatsQueueState, api: JetStreamApi): Promise<string[]> {
+  const { names, options } = queue;
+  // The report of a job that comes after the read sets this again.
+  queue.mayHaveLines = false;
+  const [oldest] = await readLine(names, api);
+  if (oldest === undefined) return [];
+  queue.mayHaveLines = true;
+  const { state } = await queue.describe(api);
+  let subjects: string[];
+  if (queue.subjectCount <= FEW_SUBJECTS) {
+    subjects = [...(await api.subjects(names.jobs, names.subject + lineTail())).keys()];
+    subjects.push(...subjects.splice(0, options.random() * subjects.length));
+  } else {
+    const anywhere = (): number =>
+      oldest.sequence + Math.ceil(options.random() * (state.last_seq - oldest.sequence));
+    const found = await allEnded(
+      Array.from({ length: SAMPLE }, () => readLine(names, api, undefined, anywhere())),
+    );
+    subjects = found.flat().map(({ subject }) => subject);
+  }
+  return [oldest.subject, ...subjects.slice(0, SAMPLE)].flatMap((subject) => keyOfLine(subject) ?? []);
+}
+
+/** Returns how many jobs wait in all lines, and how many of them a listing has left out. */
+export async function countLines(
+  { names, store }: NatsQueueState,
+  api: JetStreamApi,
+  { counts, later, unlisted }: StreamContents,
+): Promise<{ waiting: number; unlisted: number }> {
+  if (unlisted === 0 || store.isDenied || (await readLine(names, api)).length === 0) {
+    const lines = [...counts].filter(([subject]) => keyOfLine(subject) !== undefined);
+    return { waiting: lines.reduce((sum, [, count]) => sum + count, 0), unlisted: 0 };
+  }
+  // The server counts subjects without listing them, but not messages. A delayed job is one of each.
+  const delayed = await api.countSubjects(names.jobs, `${names.subject}.later.>`);
+  const waiting = Math.max(1, unlisted + later.length - delayed);
+  return { waiting, unlisted: waiting };
+}
