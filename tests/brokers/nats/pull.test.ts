@@ -43,8 +43,8 @@ test("a claim is one pull, for any number of jobs", async () => {
   }
   // A claim that finds nothing and may not wait polls once more, unless the stream is empty.
   await until(
-    async () => (await nats.operator.api(`STREAM.INFO.EDDY_JOBS_${name}`)).state.messages === 0,
     "it is empty",
+    async () => (await nats.operator.api(`STREAM.INFO.EDDY_JOBS_${name}`)).state.messages === 0,
   );
   expect(await take(queue)).toEqual([]);
   expect(pulls).toBe(8);

@@ -1,0 +1,67 @@
+/** The rules for keys that NATS refuses, and those that it keeps together with a rate or a delay. */
+import { expect, test } from "bun:test";
+import { queue } from "../../../runtimes/app/mod.ts";
+import { eventually } from "../../support/eventually.ts";
+import { natsForFile } from "../../support/nats_fixture.ts";
+import { fill, meteredApp } from "./metered_app.ts";
+
+const nats = natsForFile();
+
+test.each([
+  [{ rate: { jobs: 1, per: "1s" } }, "does not support limits.perKey.rate"],
+  [{ running: 101 }, "takes at most 100"],
+])("%j is refused at start, also in an idle queue", async (perKey, text) => {
+  const work = queue(nats.name());
+  await meteredApp(nats, [work.handle(() => {})]).jobs.drain();
+  await expect(
+    meteredApp(nats, [work.handle(() => {}, { limits: { perKey } })]).jobs.drain(),
+  ).rejects.toThrow(text);
+});
+
+test.each([
+  [undefined, 12],
+  [{ perKey: { running: 100 } }, 100],
+])("under %j, %d jobs of one key run at once", async (limits, count) => {
+  const all = Promise.withResolvers();
+  let started = 0;
+  const handler = () => (++started === count ? all.resolve() : all.promise);
+  const work = queue(nats.name()).handle(handler, { concurrency: count, limits });
+  const { jobs } = meteredApp(nats, [work]);
+  await fill(jobs, work, count, (n) => ({ body: n, key: "one" }));
+  expect(await jobs.drain()).toMatchObject({ jobs: count, acked: count });
+});
+
+test("a key's jobs keep the order of calls that overlap, and of equal delays", async () => {
+  const ran = [];
+  const work = queue(nats.name()).handle((job) => void ran.push(job.body), {
+    limits: { perKey: { ordered: true } },
+  });
+  const { jobs } = meteredApp(nats, [work]);
+  await Promise.all(
+    [0, 1, 2, 3].map((n) => jobs.enqueue(work, n, { key: "a.*>", ...(n % 2 === 0 && { id: `j${n}` }) })),
+  );
+  await fill(jobs, work, 20, (n) => ({ body: 4 + n, key: "a.*>", delay: 20 }));
+  await eventually(
+    () => jobs.counts(work),
+    ({ ready }) => ready === 24,
+  );
+  await jobs.drain();
+  expect(ran).toEqual([...Array(24).keys()]);
+});
+
+test("the undo of a cancelled run passes the queue's rate, and the jobs in its key's line", async () => {
+  const undone = [];
+  const order = queue(nats.name()).workflow(
+    async (run) => {
+      await run.step("pay", () => 1, { undo: () => void undone.push(run.body) });
+      await run.sleep("wait", "1d");
+    },
+    { limits: { rate: { jobs: 1, per: "1d" } } },
+  );
+  const { jobs } = meteredApp(nats, [order]);
+  for (const id of ["a", "b", "c"]) await jobs.enqueue(order, id, { id, key: "one" });
+  await jobs.drain();
+  await jobs.cancel(order, "a");
+  await jobs.drain();
+  expect(undone).toEqual(["a"]);
+});
