@@ -14,7 +14,7 @@ test.each(["5m", "30d"])("a reminder in %s is found, cancelled and enqueued agai
   for (const body of [1, 2, 3]) {
     expect((await jobs.enqueue(reminders, body, { id: "r", delay })).duplicate).toBe(false);
     expect((await jobs.enqueue(reminders, 0, { id: "r", delay })).duplicate).toBe(true);
-    expect(await jobs.find(reminders, "r")).toMatchObject({ state: "delayed", body });
+    expect(await jobs.find(reminders, "r")).toMatchObject({ state: "delayed", body: `${body}` });
     expect([await jobs.cancel(reminders, "r"), await jobs.cancel(reminders, "r")]).toEqual([
       "delayed",
       undefined,
