@@ -8,19 +8,24 @@ import type { Broker } from "../../src/broker.ts";
 import type { Platform } from "../../src/platform.ts";
 import { invocationId } from "../platform/workers/invocation_id.ts";
 
-/** How long a connection waits for another call, in milliseconds. */
-const IDLE_MS = 1_000;
+/** How long an invocation's first connection waits for another call. An account allows few connections. */
+const FIRST_IDLE_MS = 50;
+/** How long its later connections wait. It pauses between its calls, and each connection costs a request. */
+const LATER_IDLE_MS = 1_000;
 /** An invocation that is killed leaves its entry behind. Beyond this many, the oldest is no longer shared. */
 const MAX_CONNECTIONS = 256;
 
 interface Connection {
   readonly opening: Promise<Broker>;
+  readonly idleMs: number;
   users: number;
   /** Ends the wait for another call. */
   stopWaiting?: () => void;
 }
 
 const connections = new Map<string, Connection>();
+/** The keys of the latest connections that were closed for being idle. */
+const closedKeys = new Set<string>();
 
 /**
  * Returns this invocation's broker with that key, and calls `open` if it has none. The caller closes it as
@@ -34,9 +39,13 @@ export async function invocationBroker(
   const id = invocationId();
   if (id === undefined) return await open();
   const key = id + brokerKey;
-  const connection: Connection = connections.get(key) ?? { opening: open(), users: 0 };
+  const connection: Connection = connections.get(key) ?? {
+    opening: open(),
+    idleMs: closedKeys.delete(key) ? LATER_IDLE_MS : FIRST_IDLE_MS,
+    users: 0,
+  };
   connections.set(key, connection);
-  if (connections.size > MAX_CONNECTIONS) connections.delete(connections.keys().next().value as string);
+  dropOldest(connections);
   connection.users += 1;
   connection.stopWaiting?.();
   const forget = (): boolean => connections.get(key) === connection && connections.delete(key);
@@ -48,8 +57,9 @@ export async function invocationBroker(
     connection.users -= 1;
     if (connection.users > 0) return;
     await new Promise<void>((resolve) => {
-      const cancel = platform.setTimer(IDLE_MS, () => {
+      const cancel = platform.setTimer(connection.idleMs, () => {
         forget();
+        dropOldest(closedKeys.add(key));
         resolve(broker.close());
       });
       connection.stopWaiting = () => {
@@ -58,6 +68,10 @@ export async function invocationBroker(
       };
     });
   });
+}
+
+function dropOldest(entries: Map<string, Connection> | Set<string>): void {
+  if (entries.size > MAX_CONNECTIONS) entries.delete(entries.keys().next().value as string);
 }
 
 /** Returns the broker with another `close`, which runs once. */
