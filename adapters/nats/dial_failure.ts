@@ -12,11 +12,11 @@
  * - `status`: a web server or a proxy responded without opening a WebSocket.
  * - `tls`: TLS failed, or the certificate is not trusted.
  * - `timeout`: there was no response in time.
- * - `notNats`: a WebSocket was opened, but not by a nats-server.
+ * - `notNats`: a socket was opened, but not by a nats-server.
  * - `login`: the server refused the login.
  * - `connectionLimit`: the server or the account allows no more connections.
  * - `notGiven`: deprecated and never reported.
- * - `unopened`: no WebSocket was opened, and the runtime does not say why.
+ * - `unopened`: no socket was opened, and the runtime does not say why.
  * - `lost`: the connection was closed.
  */
 export type ConnectFailure =
@@ -44,18 +44,21 @@ export class NatsConnectError extends Error {
 }
 
 /** The facts about a failed attempt. */
-interface FailedDial {
+export interface FailedDial {
   /** The library's error code, if there is one. */
   readonly code: unknown;
-  /** True if the WebSocket was opened. */
+  /** True if the socket was opened. */
   readonly opened: boolean;
-  /** The runtime's text about the socket, or the library's if the socket was opened. Empty if there is none. */
+  /** True if a nats-server has sent its first message. */
+  readonly greeted: boolean;
+  /** The errors of the runtime, the library and the server. They must not be shown. */
   readonly hint: string;
   readonly timeoutMs: number;
   readonly refusal?: string | undefined;
 }
 
-const LOGIN = new Set(["AUTHORIZATION_VIOLATION", "BAD_AUTHENTICATION"]);
+/** Matches the library's codes and the server's own words. */
+const LOGIN = /authorization.violation|bad.authentication|authentication.expired/i;
 
 const FIX = "Use the port of nats-server's websocket {} block, and wss:// if it has TLS";
 
@@ -93,25 +96,41 @@ const HINTS: readonly (readonly [RegExp, ConnectFailure, why: string])[] = [
 
 const STATUS = /(?:status code:?|server response:) (\d{3})\b/i;
 
-/** Returns the error for a failed attempt to connect. */
-export function whyNoConnection(dial: FailedDial): NatsConnectError {
-  const { code, opened, hint, timeoutMs } = dial;
+/** Returns the error for a failed attempt to connect. `explain` knows the failures of the transport. */
+export function whyNoConnection(
+  dial: FailedDial,
+  explain: (dial: FailedDial) => NatsConnectError,
+): NatsConnectError {
+  const { code, hint } = dial;
   if (dial.refusal !== undefined) return new NatsConnectError("unopened", dial.refusal);
-  if (typeof code === "string" && LOGIN.has(code)) {
+  if (LOGIN.test(`${code} ${hint}`)) {
     return new NatsConnectError("login", "the server refused the credentials");
   }
+  const limit = /maximum (account )?(?:active )?connections exceeded/i.exec(hint);
+  if (limit === null) return explain(dial);
+  const why = `the limit of connections is reached for the ${limit[1] ? "account" : "server"}`;
+  const fix = "Run fewer at a time, or raise max_connections or your plan";
+  return new NatsConnectError(
+    "connectionLimit",
+    `${why}, and each worker, producer or invocation needs one. ${fix}`,
+  );
+}
+
+/** A server that refuses a client closes at once, so its reason can get lost. */
+export function closedAtLogin(): NatsConnectError {
+  const usually = "the limit of connections is reached for the account or the server";
+  return new NatsConnectError("lost", `the server closed the connection at login, as it does if ${usually}`);
+}
+
+export function whyNoWebSocket({ code, opened, greeted, hint, timeoutMs }: FailedDial): NatsConnectError {
   if (opened) {
-    if (/maximum (account )?(active )?connections exceeded/i.test(hint)) {
-      const why = "the limit of connections is reached, and each worker, producer or invocation needs one";
-      const fix = "Run fewer at a time, or raise max_connections or your plan";
-      return new NatsConnectError("connectionLimit", `${why}. ${fix}`);
-    }
     if (code === "TIMEOUT") {
       return new NatsConnectError(
         "timeout",
         `a WebSocket was opened, but no nats-server responded within ${timeoutMs} ms`,
       );
     }
+    if (greeted) return closedAtLogin();
     if (code === undefined) {
       return new NatsConnectError("notNats", "a WebSocket was opened, but not by a nats-server");
     }

@@ -1,15 +1,18 @@
 /**
  * Keeps a connection to one server, and moves to another node of the cluster when that one fails.
  *
- * nats.ws dials the addresses in turn and pings the server. Its own reconnect is off: leases, inboxes and
- * waiting pulls belong to one connection, so each new connection gets a new {@linkcode NatsSession}.
+ * nats.ws logs in and pings the server. Its own reconnect is off: leases, inboxes and waiting pulls belong to
+ * one connection, so each new connection gets a new {@linkcode NatsSession}.
  *
  * @module
  */
 import { closedError } from "../kit/checked_queue.ts";
 import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../kit/core.ts";
-import { NatsConnectError, whyNoConnection } from "./dial_failure.ts";
-import { type DialOptions, type ResolvedNatsOptions, tidyUrl } from "./options.ts";
+import { isTcpUrl, natsOrigin } from "./address.ts";
+import { NatsConnectError, whyNoConnection, whyNoWebSocket } from "./dial_failure.ts";
+import type { Transport } from "./library.ts";
+import type { Login } from "./login.ts";
+import type { DialOptions, ResolvedNatsOptions } from "./options.ts";
 import { NatsSession } from "./session.ts";
 import { type SetTimer, sleepFor } from "./sleep.ts";
 import { SteadySocket } from "./steady_socket.ts";
@@ -22,18 +25,11 @@ const FIRST_PAUSE_MS = 50;
  */
 const REFUSALS = 3;
 
-interface Attempt {
-  readonly url: string;
-  /** Undefined if `openWebSocket` threw. */
-  socket?: SteadySocket;
-  /** Why the runtime has no socket, such as a missing package. */
-  refusal?: string;
-}
-
 export class NatsLink {
   readonly #options: ResolvedNatsOptions;
   /** The known addresses, in the order in which to try them. */
   #addresses: readonly string[];
+  #login: Login | undefined;
   #session: NatsSession | undefined;
   #connecting: Promise<void> | undefined;
   #isClosed = false;
@@ -46,11 +42,12 @@ export class NatsLink {
   readonly #warnings = new Set<string>();
   #failures = 0;
   #refusals = 0;
-  /** How many WebSockets were opened. */
+  /** How many sockets were opened. */
   dials = 0;
 
   constructor(options: ResolvedNatsOptions) {
     this.#options = options;
+    this.#login = options.login;
     // Each client has an order of its own, so that a fleet spreads over the nodes.
     this.#addresses = options.urls
       .map((url) => ({ url, place: options.random() }))
@@ -127,7 +124,7 @@ export class NatsLink {
 
   /** Returns the given addresses without paths and queries, which can contain a token. */
   #origins(): string {
-    return this.#options.urls.map((url) => new URL(url).origin).join(", ");
+    return this.#options.urls.map(natsOrigin).join(", ");
   }
 
   /** Tries once to connect. All callers share the attempt. */
@@ -141,6 +138,8 @@ export class NatsLink {
   async #attempt(): Promise<void> {
     if (this.#failures > 0) await this.#pause();
     this.#refused = undefined;
+    const reread = this.#options.loginSource?.reread;
+    if (reread !== undefined) this.#login = (await reread()) ?? this.#login;
     const session = await this.#dialBest();
     if (session === undefined) {
       this.#failures += 1;
@@ -174,13 +173,15 @@ export class NatsLink {
   }
 
   /**
-   * After a connection has ended: adds the nodes that its server reported, and moves its own address to the
-   * end.
+   * After a connection has ended: adds the nodes that its server reported. The user's addresses go first,
+   * because behind a load balancer the others may never answer. A node that was cut off goes last.
    */
-  #reorder({ url, clusterUrls }: NatsSession): void {
-    const all = new Set([...this.#addresses, ...clusterUrls]);
-    all.delete(url);
-    this.#addresses = [...all, url];
+  #reorder({ url, clusterUrls, wasCutOff }: NatsSession): void {
+    const others = new Set([...this.#addresses, ...clusterUrls]);
+    others.delete(url);
+    const all = [...others, url];
+    const given = all.filter((one) => this.#options.urls.includes(one) && !(wasCutOff && one === url));
+    this.#addresses = [...new Set([...given, ...all])];
   }
 
   /**
@@ -210,11 +211,34 @@ export class NatsLink {
 
   /** Tries each address once. Returns the first connection, or `undefined`. */
   async #dial(addresses: readonly string[]): Promise<NatsSession | undefined> {
-    const { login, connectTimeoutMs, pingEveryMs, pongWithinMs, openWebSocket, random } = this.#options;
+    let refusedBy: string | undefined;
+    for (const url of addresses) {
+      if (this.#isClosed) break;
+      const result = await this.#dialOne(url);
+      if (result instanceof NatsSession) {
+        this.#answered(url);
+        return result;
+      }
+      if (result.kind === "login") refusedBy = url;
+      // The failures of further addresses must not hide that of the best one, or a refused login.
+      if (url === addresses[0] || url === refusedBy) this.#lastFailure = result;
+    }
+    if (refusedBy !== undefined) this.#loginRefused(refusedBy);
+    return undefined;
+  }
+
+  /** Returns a connection to one address, or why there is none. */
+  async #dialOne(url: string): Promise<NatsSession | NatsConnectError> {
+    const { urls, tcp, connectTimeoutMs, pingEveryMs, pongWithinMs, openWebSocket, random } = this.#options;
+    const login = this.#login;
+    const { open, explain }: Transport =
+      tcp && isTcpUrl(url) ? tcp : { open: () => openWebSocket(url), explain: whyNoWebSocket };
     const inbox = `_INBOX.${Array.from({ length: 3 }, () => random().toString(36).slice(2, 12)).join("")}`;
-    let attempt: Attempt = { url: addresses[0] as string };
+    let socket: SteadySocket | undefined;
+    /** Why the runtime has no socket, such as a missing package. */
+    let refusal: string | undefined;
     const options: DialOptions = {
-      servers: [...addresses],
+      servers: [url],
       noRandomize: true,
       name: "eddy",
       reconnect: false,
@@ -223,50 +247,46 @@ export class NatsLink {
       timeout: connectTimeoutMs,
       inboxPrefix: inbox,
       wsFactory: async (address: string) => {
+        // After a timeout or a refused login, nats.ws would dial the other nodes. `#dial` chooses those.
+        if (socket !== undefined) throw Object.assign(new Error("no login"), { code: "TIMEOUT" });
         this.dials += 1;
-        attempt = { url: tidyUrl(address) };
         try {
-          attempt.socket = new SteadySocket(openWebSocket(attempt.url), login?.prepare);
+          socket = new SteadySocket(open(url, urls), login?.prepare);
         } catch (error) {
-          if (error instanceof InvalidOptionError) attempt.refusal = error.message;
+          if (error instanceof InvalidOptionError) refusal = error.message;
           throw error;
         }
-        return { socket: attempt.socket, encrypted: address.startsWith("wss:") };
+        return { socket, encrypted: address.startsWith("wss:") };
       },
       ...(login === undefined ? {} : { authenticator: login.authenticator }),
     };
     try {
       const nc = await this.#options.connect(options);
-      this.#answered(attempt.url);
-      return new NatsSession(nc, attempt.socket as SteadySocket, attempt.url, inbox, this.#options, (text) =>
+      return new NatsSession(nc, socket as SteadySocket, url, inbox, this.#options, (text) =>
         this.warn(text),
       );
     } catch (error) {
-      this.#failed(Object(error), attempt);
-      return undefined;
+      socket?.close();
+      const { code, message } = Object(error);
+      const opened = socket?.opened === true;
+      const said = socket?.firstWords ?? "";
+      const hint = [opened ? message : "", socket?.hint, /^-ERR .*/m.exec(said)].join(" ");
+      const greeted = said.startsWith("INFO {");
+      return whyNoConnection({ code, refusal, opened, greeted, hint, timeoutMs: connectTimeoutMs }, explain);
     }
   }
 
-  /** Remembers why the last attempt failed. */
-  #failed({ code, message }: { code?: unknown; message?: unknown }, { url, socket, refusal }: Attempt): void {
-    socket?.close();
-    const why = whyNoConnection({
-      code,
-      refusal,
-      opened: socket?.opened === true,
-      hint: socket?.opened ? `${message} ${socket.hint}` : (socket?.hint ?? ""),
-      timeoutMs: this.#options.connectTimeoutMs,
-    });
-    this.#lastFailure = why;
-    if (why.kind !== "login") return;
+  #loginRefused(url: string): void {
     this.#refusals += 1;
     if (this.#connectedOnce && this.#refusals < REFUSALS) return;
-    this.#refused = new BrokerRefusedError(
-      "nats",
-      "open",
-      `Cannot open: ${new URL(url).origin} refused the credentials. Pass the right token, user and password, nkeySeed or credentials`,
-      { cause: why },
-    );
+    const expiredAt = this.#login?.expiredAt?.();
+    const fix = expiredAt
+      ? `Their JWT expired at ${expiredAt}. Pass renewed credentials`
+      : "Pass the right token, user and password, nkeySeed or credentials";
+    const message =
+      this.#options.loginSource?.refusal(expiredAt) ??
+      `Cannot open: ${natsOrigin(url)} refused the credentials. ${fix}`;
+    this.#refused = new BrokerRefusedError("nats", "open", message, { cause: this.#lastFailure });
   }
 }
 

@@ -54,7 +54,23 @@ export function hasAtMostOneLogin({ token, user, password, nkeySeed, credentials
   return logins.length <= 1 && (user === undefined) === (password === undefined);
 }
 
+/** The key of a private option, for a login that comes from variables. */
+export const LOGIN_SOURCE: unique symbol = Symbol("eddy.loginSource");
+
+export interface LoginSource {
+  /** Returns the message for a refused login, which names the variables. */
+  refusal(expiredAt: string | undefined): string;
+  /** Reads the credentials file again. Returns undefined if it is unusable. Never rejects. */
+  readonly reread?: () => Promise<Login | undefined>;
+}
+
+export interface WithLoginSource {
+  readonly [LOGIN_SOURCE]?: LoginSource;
+}
+
 export interface Login {
+  /** Returns the date on which the JWT expired, or undefined if it has not. */
+  readonly expiredAt?: () => string | undefined;
   readonly authenticator: Authenticator;
   /** Call with the server's first message, and wait before the library reads it. Never rejects. */
   readonly prepare?: (info: ArrayBuffer) => Promise<void>;
@@ -74,8 +90,12 @@ const CREDENTIALS_BLOCK = /---.*---\n(.+)\n\s*---.*---$/gm;
 
 /** Returns the login from the text of a credentials file, or undefined if it has no JWT and seed. */
 export function readCredentials(text: string): Login | undefined {
-  const blocks = text.replaceAll("\r", "").matchAll(CREDENTIALS_BLOCK);
-  const [jwt, seed] = Array.from(blocks, ([, line]) => line?.trim());
+  const blocks = text
+    .split("\n")
+    .map((line) => line.trim())
+    .join("\n")
+    .matchAll(CREDENTIALS_BLOCK);
+  const [jwt, seed] = Array.from(blocks, ([, line]) => line);
   return jwt && seed && isUserSeed(seed) ? signingLogin(seed, jwt) : undefined;
 }
 
@@ -87,6 +107,7 @@ function signingLogin(seed: string, jwt?: string): Login {
   const byLibrary = nats.nkeyAuthenticator(bytesOf(seed));
   let prepared: { readonly nonce: string; readonly signature: NkeySignature } | undefined;
   return {
+    expiredAt: () => expiredAt(jwt),
     async prepare(info) {
       try {
         const nonce = /"nonce":"([\w-]+)"/.exec(new TextDecoder().decode(info))?.[1];
@@ -100,6 +121,16 @@ function signingLogin(seed: string, jwt?: string): Login {
       return jwt === undefined ? signature : { ...signature, jwt };
     },
   };
+}
+
+function expiredAt(jwt = ""): string | undefined {
+  try {
+    const [, claims = ""] = jwt.split(".");
+    const endMs = 1_000 * JSON.parse(atob(claims.replaceAll("-", "+").replaceAll("_", "/"))).exp;
+    return endMs > 0 && endMs <= Date.now() ? new Date(endMs).toISOString() : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** True if the text is a user's seed with the right checksum. */

@@ -1,6 +1,6 @@
 /**
- * The NATS broker: a queue in JetStream (nats-server 2.9 or later). It connects over WebSocket, so it works
- * on every runtime.
+ * The NATS broker: a queue in JetStream (nats-server 2.9 or later). It connects over WebSocket on every
+ * runtime, and over TCP on Bun, Deno and Node.
  *
  * ## Streams
  *
@@ -80,27 +80,17 @@
  *
  * @module
  */
-import {
-  AckPolicy,
-  connect,
-  DiscardPolicy,
-  MsgHdrsImpl,
-  nkeyAuthenticator,
-  nkeys,
-  RetentionPolicy,
-  StorageType,
-  tokenAuthenticator,
-  usernamePasswordAuthenticator,
-} from "nats.ws";
 import { BaseNatsBroker } from "./broker.ts";
 import type { NatsBrokerOptions } from "./options.ts";
+import { tcpTransport } from "./tcp.ts";
+import { NATS_WS } from "./websocket_broker.ts";
 
 export { type ConnectFailure, NatsConnectError } from "./dial_failure.ts";
 export type { NatsBrokerOptions, NatsSource } from "./options.ts";
 
 /**
- * A connection to NATS over WebSocket. The first request opens it. When its server dies, hangs or is cut off
- * from its cluster, the next connection goes to another node.
+ * A connection to NATS. The first request opens it. When its server dies, hangs or is cut off from its
+ * cluster, the next connection goes to another node.
  *
  * @example
  * ```ts
@@ -115,21 +105,7 @@ export class NatsBroker extends BaseNatsBroker {
    * cannot be used.
    */
   constructor(options: NatsBrokerOptions) {
-    super(
-      {
-        AckPolicy,
-        connect,
-        DiscardPolicy,
-        MsgHdrsImpl,
-        nkeyAuthenticator,
-        nkeys,
-        RetentionPolicy,
-        StorageType,
-        tokenAuthenticator,
-        usernamePasswordAuthenticator,
-      },
-      options,
-    );
+    super({ ...NATS_WS, tcp: tcpTransport() }, options);
   }
 
   /** Also true for a broker from `openBroker`. */

@@ -9,8 +9,18 @@ import * as v from "valibot";
 import { callable, flag, isRecord, milliseconds, oneOf, options, whole } from "../kit/core.ts";
 import { checkOptions, sourcesByQueue, textLike, warnOnConsole } from "../kit/options.ts";
 import { STAND_INS, type WithStandIns } from "../kit/stand_ins.ts";
-import { nats } from "./library.ts";
-import { hasAtMostOneLogin, LOGIN_SCHEMAS, type Login, type LoginOptions, readLogin } from "./login.ts";
+import { isNatsUrl, isTcpUrl, tidyUrl } from "./address.ts";
+import { nats, type Transport } from "./library.ts";
+import {
+  hasAtMostOneLogin,
+  LOGIN_SCHEMAS,
+  LOGIN_SOURCE,
+  type Login,
+  type LoginOptions,
+  type LoginSource,
+  readLogin,
+  type WithLoginSource,
+} from "./login.ts";
 import { DEFAULT_PREFIX } from "./names.ts";
 import { type SetTimer, setTimer } from "./sleep.ts";
 
@@ -23,8 +33,9 @@ export interface NatsSource {
 
 export interface NatsBrokerOptions extends LoginOptions {
   /**
-   * The address of a server's WebSocket listener, `ws://…` or `wss://…`, without credentials. Pass several
-   * for several nodes of one cluster. The other nodes are learned from the first one that responds.
+   * A server's address without credentials: `ws://…` or `wss://…`, and on Bun, Deno and Node also `nats://…`
+   * or `tls://…`. Pass several for several nodes of one cluster. The other nodes are learned from the first
+   * one that responds.
    */
   readonly url: string | readonly string[];
   /**
@@ -99,6 +110,8 @@ export interface ResolvedNatsOptions extends NatsStandIns {
   readonly urls: readonly string[];
   /** The login. Undefined if there is none. */
   readonly login: Login | undefined;
+  readonly loginSource: LoginSource | undefined;
+  readonly tcp: Transport | undefined;
   readonly prefix: string;
   readonly storage: "file" | "memory";
   readonly replicas: number;
@@ -124,8 +137,8 @@ const PINGS_UNANSWERED = 2;
 
 const ADDRESSES = v.pipe(
   v.custom<string | readonly string[]>(
-    (url) => [url].flat().length > 0 && [url].flat().every(isWebSocketUrl),
-    "the ws:// or wss:// address of a server's WebSocket listener as a text, or a list of them",
+    (url) => [url].flat().length > 0 && [url].flat().every(isNatsUrl),
+    "the ws:// or wss:// address of a server, nats://HOST:PORT or tls://HOST:PORT, as a text or a list of texts",
   ),
   v.transform((url) => [url].flat().map((text) => new URL(text))),
   v.check(
@@ -133,6 +146,10 @@ const ADDRESSES = v.pipe(
     "an address without credentials. Pass them as token, user and password, nkeySeed or credentials",
   ),
   v.check((urls) => urls.every(({ hash }) => hash === ""), "an address without a fragment (#…)"),
+  v.check(
+    (urls) => nats?.tcp !== undefined || !urls.some(({ href }) => isTcpUrl(href)),
+    "the wss:// address of the server's WebSocket listener. nats:// and tls:// need Bun, Deno or Node",
+  ),
 );
 
 /** A name that is valid for streams, consumers and parts of subjects. */
@@ -184,6 +201,8 @@ export function resolveNatsOptions(options: NatsBrokerOptions): ResolvedNatsOpti
     ...(options as WithStandIns<NatsStandIns>)[STAND_INS],
     urls: url.map(({ href }) => tidyUrl(href)),
     login: readLogin({ token, user, password, nkeySeed, credentials }),
+    loginSource: (options as WithLoginSource)[LOGIN_SOURCE],
+    tcp: nats?.tcp,
     pongWithinMs: settings.pongWithinMs ?? PINGS_UNANSWERED * settings.pingEveryMs,
   });
 }
@@ -207,14 +226,4 @@ export function ignoredParameters(options: ResolvedNatsOptions): string[] {
   return URL_PARAMETERS.filter((name) =>
     queries.some((query) => query.getAll(name).some((value) => value !== String(options[name]))),
   );
-}
-
-function isWebSocketUrl(text: unknown): boolean {
-  return typeof text === "string" && URL.canParse(text) && /^wss?:$/.test(new URL(text).protocol);
-}
-
-/** Returns an address in its normal form, so that two can be compared. */
-export function tidyUrl(url: string): string {
-  const { href, search } = new URL(url);
-  return search === "" ? href.replace(/\/$/, "") : href;
 }

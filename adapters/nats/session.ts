@@ -5,8 +5,9 @@
  */
 import type { Msg, MsgHdrs, NatsConnection, Subscription } from "nats.ws";
 import { BrokerError, BrokerRefusedError, SharedTimer, type Timeout, TooLargeError } from "../kit/core.ts";
+import { natsOrigin, tidyUrl } from "./address.ts";
 import { Inboxes } from "./inbox.ts";
-import { type ResolvedNatsOptions, tidyUrl } from "./options.ts";
+import type { ResolvedNatsOptions } from "./options.ts";
 import type { SteadySocket } from "./steady_socket.ts";
 
 /** A message that expects a response. */
@@ -60,6 +61,8 @@ export class NatsSession {
   readonly onDown: Set<() => void> = new Set();
   /** The state subjects of the queues whose records this user may not subscribe to. */
   readonly unwatchable: Set<string> = new Set();
+  /** True if the client left this node because it seemed cut off from its cluster. */
+  wasCutOff = false;
   readonly #nc: NatsConnection;
   readonly #socket: SteadySocket;
   /** By their names in the subjects of their replies. */
@@ -86,7 +89,7 @@ export class NatsSession {
     this.#nc = nc;
     this.#socket = socket;
     this.url = url;
-    this.origin = new URL(url).origin;
+    this.origin = natsOrigin(url);
     this.inbox = inbox;
     this.now = now;
     this.isClustered = nc.info?.cluster !== undefined;
@@ -130,7 +133,12 @@ export class NatsSession {
     const now = this.now();
     if (now - this.#leaderlessAt > FORGIVE_AFTER_MS) this.#leaderlessSince = now - forMs;
     this.#leaderlessAt = now;
-    if (now - this.#leaderlessSince >= LEAVE_AFTER_MS && this.isClustered) this.kill();
+    if (now - this.#leaderlessSince >= LEAVE_AFTER_MS && this.isClustered) this.#leave();
+  }
+
+  #leave(): void {
+    this.wasCutOff = true;
+    this.kill();
   }
 
   /** The largest message that the server accepts, including headers, in bytes. */
@@ -303,7 +311,7 @@ export class NatsSession {
    */
   #readClusterUrls(): void {
     const addresses = this.#nc.info?.connect_urls ?? [];
-    if (addresses.length < 2 && this.clusterUrls.size > 1) return this.kill();
+    if (addresses.length < 2 && this.clusterUrls.size > 1) return this.#leave();
     const { protocol } = new URL(this.origin);
     for (const address of addresses) this.clusterUrls.add(tidyUrl(`${protocol}//${address}`));
   }

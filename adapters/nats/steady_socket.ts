@@ -10,9 +10,13 @@ interface CloseNotice {
   readonly reason: string;
 }
 
+/** A server that refuses a client says why within this many messages. */
+const FIRST_MESSAGES = 4;
+
 export class SteadySocket {
   readonly #socket: WebSocket;
   #over = false;
+  readonly #firstMessages: ArrayBuffer[] = [];
   /** Set while the login is prepared. The socket's events wait for that, in their order. */
   #preparing: Promise<void> | undefined;
   /** True if it was opened. */
@@ -36,6 +40,7 @@ export class SteadySocket {
     };
     const pass = (event: MessageEvent): void =>
       this.#whenPrepared(() => {
+        if (this.#firstMessages.length < FIRST_MESSAGES) this.#firstMessages.push(event.data);
         if (!this.#over) this.onmessage?.(event);
       });
     socket.onmessage = (first) => {
@@ -48,18 +53,23 @@ export class SteadySocket {
     // nats.ws drops a message that comes just before the end, such as why a login was refused. So the end
     // waits.
     socket.onclose = ({ reason }) => {
-      if (this.opened) this.hint = reason;
+      if (this.opened) this.hint += ` ${reason}`;
       this.#whenPrepared(() => setTimeout(() => this.#end("the connection was closed")));
     };
     // The runtime's error may contain the address, so callers only learn that the connection failed.
     socket.onerror = (event) => {
-      this.hint = hintOf(event);
+      this.hint += ` ${hintOf(event)}`;
       this.#whenPrepared(() => setTimeout(() => this.#fail()));
     };
   }
 
   /** nats.ws waits until this is 0 before it closes a socket. On a dead socket that would take forever. */
   readonly bufferedAmount = 0;
+
+  /** The server's first messages. nats.ws does not pass on why a connection was refused. */
+  get firstWords(): string {
+    return this.#firstMessages.map((data) => new TextDecoder().decode(new Uint8Array(data))).join("");
+  }
 
   send(bytes: ArrayBuffer): void {
     if (!this.#over) this.#socket.send(bytes);

@@ -26,6 +26,7 @@ function refuseNats(): never {
     "This Worker was built without NATS. Run `npm install nats.ws`, set the compatibility flag nodejs_compat, " +
       'and add one line. At the top of wrangler.toml: alias = { "eddy/app" = "eddy/workers/nats" }. ' +
       'In wrangler.jsonc: "alias": { "eddy/app": "eddy/workers/nats" }. ' +
-      'With Vite, in its configuration: resolve: { alias: { "eddy/app": "eddy/workers/nats" } }',
+      'With Vite, in its configuration: resolve: { alias: { "eddy/app": "eddy/workers/nats" } }. ' +
+      "A Worker reaches NATS by wss://, not by nats:// or tls://",
   );
 }

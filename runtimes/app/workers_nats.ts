@@ -9,11 +9,11 @@
  *
  * @module
  */
-import { NatsBroker } from "../../adapters/nats/mod.ts";
+import { NatsBroker } from "../../adapters/nats/websocket_broker.ts";
 import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
-import { connectNats } from "../brokers/nats_over_websocket.ts";
+import { connectNats } from "../brokers/nats.ts";
 import { invocationBroker } from "../workers/invocation_broker.ts";
 import type { Jobs } from "./app_jobs.ts";
 import { brokerSpec, type JobsOptions, type Variables } from "./options.ts";

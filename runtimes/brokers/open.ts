@@ -106,9 +106,10 @@ export async function connectBroker(
         const library = await import("nats.ws");
         assertImported("nats.ws", library.connect);
         const { BaseNatsBroker } = await import("../../adapters/nats/broker.ts");
-        const { connectNats } = await import("./nats_over_websocket.ts");
+        const { connectNats } = await import("./nats.ts");
+        const { tcpTransport } = await import("../../adapters/nats/tcp.ts");
         return await connectNats(spec, platform, {
-          create: (options) => new BaseNatsBroker(library, options),
+          create: (options) => new BaseNatsBroker({ ...library, tcp: tcpTransport() }, options),
           readCredentialsFile,
           onWarning,
         });

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { isNatsUrl, isTcpUrl, natsOrigin } from "../../adapters/nats/address.ts";
 import type { URL_PARAMETERS } from "../../adapters/nats/options.ts";
 import type { RedisSource, RedisSources } from "../../adapters/redis/sources.ts";
 import {
@@ -35,7 +36,7 @@ export type BrokerSpec =
 
 export interface NatsSpec {
   readonly kind: "nats";
-  /** The WebSocket addresses of one or several nodes of a cluster. */
+  /** The addresses of one or several nodes of a cluster. */
   readonly urls: readonly string[];
   /** @deprecated Use `urls`. This is the first of them. */
   readonly url?: string;
@@ -157,18 +158,12 @@ export function chooseBrokerWith(readNats: ReadNats, flag: string | undefined, e
     return { kind: "rabbitmq", url: text };
   }
   if (/^rediss?[:+]/i.test(text)) return overTcp(text, refuse);
-  if (/^wss?:/i.test(text)) return readNats(text, env, refuse);
-  if (/^nats:/i.test(text)) {
-    refuse(
-      "Eddy connects to NATS over WebSocket",
-      "Use the address of the server's WebSocket listener: ws://HOST:PORT or wss://HOST",
-    );
-  }
+  if (/^(?:wss?|nats|tls):/i.test(text)) return readNats(text, env, refuse);
   if (/^[\w./-]+\.(?:sqlite3?|db)$/.test(text))
     refuse("unknown kind of broker", `Did you mean sqlite:${text}?`);
   refuse(
     "unknown kind of broker",
-    "Use sqlite:FILE, memory:, postgres://, redis://, https:// (Redis), wss:// (NATS) or amqp:// (RabbitMQ)",
+    "Use sqlite:FILE, memory:, postgres://, redis://, https:// (Redis), nats://, wss:// (NATS) or amqp:// (RabbitMQ)",
   );
 }
 
@@ -279,11 +274,13 @@ function wholeIn(text: string, from: number, to: number): number | undefined {
 
 /** Reads addresses that are separated by commas. Eddy's parameters in any of them hold for all. */
 export function natsSpec(text: string, env: Env, refuse: Refuse): ChosenBroker {
-  const nodes = text.split(/\s*,\s*(?=wss?:)/i).map((one) => webSocketUrl(one, refuse));
+  const nodes = text.split(/\s*,\s*(?=(?:wss?|nats|tls):)/i).map((one) => nodeUrl(one, refuse));
   const known = Object.keys(NATS_PARAMETERS);
   const settings: Record<string, unknown> = {};
+  // Only a WebSocket can pass other parameters on.
+  const passesOn = !nodes.some(({ href }) => isTcpUrl(href));
   for (const [name, value] of nodes.flatMap(({ searchParams }) => [...searchParams])) {
-    if (nearest(name, known) === undefined) continue;
+    if (passesOn && nearest(name, known) === undefined) continue;
     if (!known.includes(name)) refuseParameter(name, value, known, refuse);
     const [read, fix] = NATS_PARAMETERS[name as NatsParameter];
     const setting = read(value) ?? refuse(`${name}=${value.slice(0, 20)}`, fix);
@@ -295,21 +292,20 @@ export function natsSpec(text: string, env: Env, refuse: Refuse): ChosenBroker {
 }
 
 /** The other parameters keep their exact text, which a proxy may have signed. */
-function withoutParameters({ origin, pathname, search }: URL, names: readonly string[]): string {
+function withoutParameters(url: URL, names: readonly string[]): string {
+  const address = natsOrigin(url) + url.pathname;
   const isOther = (part: string): boolean => !names.some((name) => new URLSearchParams(part).has(name));
-  const query = search.slice(1).split("&").filter(isOther).join("&");
-  return query === "" ? (origin + pathname).replace(/\/$/, "") : `${origin}${pathname}?${query}`;
+  const query = url.search.slice(1).split("&").filter(isOther).join("&");
+  return query === "" ? address.replace(/\/$/, "") : `${address}?${query}`;
 }
 
-function webSocketUrl(text: string, refuse: Refuse): URL {
-  let url: URL;
-  try {
-    url = new URL(text);
-  } catch {
-    refuse("malformed URL", "Write wss://HOST or ws://HOST:PORT. Separate several with commas");
-  }
+function nodeUrl(text: string, refuse: Refuse): URL {
+  if (!isNatsUrl(text.split("?")[0]))
+    refuse("malformed URL", "Write wss://HOST or nats://HOST:PORT. Separate several with commas");
+  const url = new URL(text);
   if (url.username !== "" || url.password !== "") {
-    refuse("the URL contains credentials", "Put them into EDDY_NATS_USER and EDDY_NATS_PASSWORD instead");
+    const variables = url.password === "" ? "EDDY_BROKER_TOKEN" : "EDDY_NATS_USER and EDDY_NATS_PASSWORD";
+    refuse("the URL contains credentials", `Put them into ${variables} instead`);
   }
   if (url.hash !== "") refuse("the URL has a fragment (#…)", "Remove the fragment");
   return url;
@@ -317,29 +313,17 @@ function webSocketUrl(text: string, refuse: Refuse): URL {
 
 /** Returns the first login that is set: a credentials file, an nkey, a user, or a token. */
 function natsLogin(env: Env): NatsLogin {
-  const credentials = env.EDDY_NATS_CREDS || undefined;
-  const nkeySeed = env.EDDY_BROKER_NKEY_SEED || undefined;
-  const user = env.EDDY_NATS_USER || undefined;
-  const password = env.EDDY_NATS_PASSWORD || undefined;
-  const token = env.EDDY_BROKER_TOKEN || undefined;
+  // A pasted value often ends with a space or a line break.
+  const credentials = env.EDDY_NATS_CREDS?.trim() || undefined;
+  const nkeySeed = env.EDDY_BROKER_NKEY_SEED?.trim() || undefined;
+  const user = env.EDDY_NATS_USER?.trim() || undefined;
+  const password = env.EDDY_NATS_PASSWORD?.trim() || undefined;
+  const token = env.EDDY_BROKER_TOKEN?.trim() || undefined;
   // Edge hosts have no files, so the variable may have the text itself. Its markers are lines of dashes.
   if (credentials !== undefined)
     return /---\s*BEGIN/.test(credentials) ? { credentials } : { credentialsFile: credentials };
   if (nkeySeed === undefined && user === undefined && password !== undefined) {
     throw new UnusableBroker("Missing EDDY_NATS_USER: EDDY_NATS_PASSWORD is set without it", "environment");
-  }
-  const used =
-    nkeySeed !== undefined
-      ? { EDDY_BROKER_NKEY_SEED: nkeySeed }
-      : user === undefined
-        ? { EDDY_BROKER_TOKEN: token }
-        : { EDDY_NATS_USER: user, EDDY_NATS_PASSWORD: password };
-  for (const [variable, value] of Object.entries(used)) {
-    if (value === undefined || value === value.trim()) continue;
-    throw new UnusableBroker(
-      `Invalid ${variable}: it begins or ends with white space. Remove that`,
-      "environment",
-    );
   }
   if (nkeySeed !== undefined) return { nkeySeed };
   if (user !== undefined) return { user, password: password ?? "" };
@@ -347,9 +331,10 @@ function natsLogin(env: Env): NatsLogin {
 }
 
 /** Returns the message for a login that the NATS server refused. It names the variables to change. */
-export function loginRefused(spec: NatsSpec): string {
-  const [refused, fix] = loginFault(spec.login);
-  return `Cannot log in at ${describeBroker(spec)}: the server refused ${refused}. ${fix}`;
+export function loginRefused(spec: NatsSpec | OneNodeSpec, expiredAt: string | undefined): string {
+  const [refused, usualFix] = loginFault(spec.login);
+  const fix = expiredAt ? `Their JWT expired at ${expiredAt}. Renew them` : usualFix;
+  return `Cannot log in at ${natsUrls(spec).map(natsOrigin)}: the server refused ${refused}. ${fix}`;
 }
 
 const USER_LOGINS = "EDDY_NATS_CREDS, or EDDY_BROKER_NKEY_SEED, or EDDY_NATS_USER and EDDY_NATS_PASSWORD";
@@ -397,9 +382,7 @@ export function describeBroker(spec: BrokerSpec | OneNodeSpec): string {
     case "rabbitmq":
       return `amqp://${new URL(spec.url).host}`;
     case "nats":
-      return natsUrls(spec)
-        .map((url) => new URL(url).origin)
-        .join(",");
+      return natsUrls(spec).map(natsOrigin).join(",");
   }
 }
 

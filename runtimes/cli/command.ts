@@ -117,6 +117,7 @@ export const BROKER_HELP = `Brokers (--broker, EDDY_BROKER or UPSTASH_REDIS_REST
   redis://HOST        Redis; rediss:// for TLS
                       redis+cluster://A,B or redis+sentinel://A,B?name=PRIMARY
   https://HOST        Redis over HTTP, as Upstash serves it
+  nats://HOST         NATS JetStream; tls:// for TLS
   wss://HOST          NATS JetStream over WebSocket; for a cluster wss://A,wss://B?replicas=3
                       ?prefix=NAME keeps apps apart
                       ?maxBytes=N sets the size of new streams

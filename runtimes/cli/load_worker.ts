@@ -31,7 +31,7 @@ export const WORKER_FILES = ["worker.ts", "worker.mts", "worker.js", "worker.mjs
 const EXAMPLE = ownPath("examples/worker.ts");
 
 /** Matches URLs and brokers. */
-const BROKER_LIKE = /:\/\/|^(?:https?|wss?|rediss?|amqps?|nats|sqlite|memory):/i;
+const BROKER_LIKE = /:\/\/|^(?:https?|wss?|rediss?|amqps?|nats|tls|sqlite|memory):/i;
 
 export interface LoadedWorker {
   readonly definition: WorkerDefinition;

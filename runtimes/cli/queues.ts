@@ -13,13 +13,7 @@ import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../s
 import { offered } from "../../src/job/offered.ts";
 import { didYouMean } from "../../src/util/validate.ts";
 import { connectBroker } from "../brokers/open.ts";
-import {
-  type BrokerSpec,
-  chooseBroker,
-  describeBroker,
-  loginRefused,
-  UnusableBroker,
-} from "../brokers/spec.ts";
+import { type BrokerSpec, chooseBroker, describeBroker, UnusableBroker } from "../brokers/spec.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
 import type { Io } from "./io.ts";
@@ -61,10 +55,6 @@ export async function withBroker<T>(
   const broker = await connectBroker(spec, context.shell, onWarning);
   try {
     return await use(broker, spec);
-  } catch (error) {
-    throw spec.kind === "nats" && isLoginRefused(error)
-      ? new BrokerRefusedError(error.broker, error.verb, loginRefused(spec), { cause: error })
-      : error;
   } finally {
     await broker.close();
   }
@@ -73,12 +63,6 @@ export async function withBroker<T>(
 /** @throws {UsageError} if the broker's address has a source for a queue that the worker does not have. */
 export function checkSources(spec: BrokerSpec, worker: WorkerDefinition): void {
   if ("sources" in spec) for (const name of Object.keys(spec.sources ?? {})) defineQueue(name, worker);
-}
-
-function isLoginRefused(error: unknown): error is BrokerRefusedError {
-  return (
-    error instanceof BrokerRefusedError && (error.cause as { kind?: unknown } | undefined)?.kind === "login"
-  );
 }
 
 function chosen(flag: string | undefined, env: Context["env"]): BrokerSpec {

@@ -26,7 +26,7 @@ interface LocalBroker {
   readonly name: string;
   readonly program: string;
   readonly port: number;
-  start(port: number): Promise<{ readonly url: string; stop(): Promise<void> }>;
+  start(port: number): Promise<{ readonly url: string; readonly tcpUrl?: string; stop(): Promise<void> }>;
 }
 
 const BROKERS: readonly LocalBroker[] = [
@@ -68,6 +68,7 @@ async function main(args: readonly string[]): Promise<void> {
   const server = await broker.start(port);
   for (const signal of ["SIGINT", "SIGTERM"])
     process.on(signal, () => server.stop().then(() => process.exit()));
+  if (server.tcpUrl) console.log(`Bun, Deno, Node and other NATS clients can also use ${server.tcpUrl}`);
   console.log("The broker is ready. Ctrl+C stops it and deletes its jobs. In another terminal, run:\n");
   console.log(`export EDDY_BROKER=${server.url} EDDY_BROKER_TOKEN=${TOKEN}`);
 }

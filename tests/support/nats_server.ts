@@ -31,6 +31,8 @@ export class NatsServer {
   readonly webSocketPort: number;
   /** The address of the WebSocket listener. */
   readonly url: string;
+  /** The address for plain NATS clients. */
+  readonly tcpUrl: string;
   readonly #program: string;
   readonly #directory: string;
   readonly #config: (jetStream: boolean) => string;
@@ -42,6 +44,7 @@ export class NatsServer {
     this.port = port;
     this.webSocketPort = webSocketPort;
     this.url = `ws://127.0.0.1:${webSocketPort}`;
+    this.tcpUrl = `nats://127.0.0.1:${port}`;
     this.#program = program(`nats-server-${options.version ?? "2.10"}`);
     this.#directory = directory;
     this.#lines = options.config ?? "";

@@ -1,7 +1,7 @@
 /** `eddy/workers/nats` on the free plan, with default options. The server counts the connections. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { nkeys } from "nats.ws";
+import { connect, nkeys } from "nats.ws";
 import { problems, runDoctor } from "../../core/producer/doctor/examine.ts";
 import { freePort } from "../../support/kept_server.ts";
 import { startNats } from "../../support/nats_server.ts";
@@ -104,6 +104,16 @@ describe("with EDDY_BROKER", () => {
     expect(await drained()).toEqual(["order j1", "order j2", "receipt j1", "receipt j2"]);
   });
 
+  test("pauses between calls cost one more connection, however many they are", async () => {
+    expect(await opened(() => workerd.json("/slowly/p"))).toBe(2);
+    expect(await drained()).toHaveLength(4);
+  });
+
+  test("a drain keeps its connection while a handler is slow", async () => {
+    await workerd.json("/in-turn/slow");
+    expect(await opened(async () => expect(await drained()).toEqual(doneFor("slow")))).toBe(1);
+  });
+
   test("the dashboard shows the queues and the schedule", async () => {
     const headers = { authorization: "Bearer secret" };
     const read = async () =>
@@ -142,6 +152,33 @@ test("each partition has its own connection and login", async () => {
   );
   const closed = await (await fetch(`http://${monitor}/connz?state=closed&auth=true`)).text();
   expect(closed).toContain(user.getPublicKey());
+});
+
+test("40 enqueues in turn fit an account with ten connections, and a full account is named", async () => {
+  await using stack = new AsyncDisposableStack();
+  const http = `127.0.0.1:${await freePort()}`;
+  const config = `http: "${http}"
+    accounts { A { jetstream: enabled, limits { max_connections: 10 }, users: [{ user: ada, password: nats-password }] } }`;
+  const small = stack.adopt(await startNats({ config }), (one) => one.stop());
+  const workerd = stack.adopt(await start({ EDDY_BROKER: small.url, ...LOGIN }), (one) => one.stop());
+  const varz = async () => await (await fetch(`http://${http}/varz`)).json();
+  // The pause keeps a fast machine below 100 requests a second.
+  for (let n = 0; n < 40; n += 1) await workerd.json(`/one/${n}`).then(() => Bun.sleep(10));
+  expect((await varz()).total_connections).toBe(40);
+
+  await until("all connections are closed", async () => !(await varz()).connections);
+  await small.reconfigure(config.replace("max_connections: 10", "max_connections: 1"));
+  stack.adopt(await connect({ servers: small.url, user: "ada", pass: "nats-password" }), (one) =>
+    one.close(),
+  );
+  const refusal = await (await workerd.fetch("/one/more")).text();
+  expect(refusal).toContain("the limit of connections is reached for the account");
+});
+
+test("a Worker refuses nats://, and names wss://", async () => {
+  await withWorker(await start({ EDDY_BROKER: nats.tcpUrl, ...LOGIN }), async (workerd) => {
+    expect(await (await workerd.fetch("/one/q")).text()).toContain("expected the wss:// address");
+  });
 });
 
 const bindings = { EDDY_BROKER: `${nats.url}?prefix=ALONE`, ...LOGIN };

@@ -6,6 +6,7 @@ const done: string[] = [];
 const receipts = queue<string>("receipts").handle((job) => void done.push(`receipt ${job.body}`));
 const orders = queue<string>("orders").handle(async (job) => {
   done.push(`order ${job.body}`);
+  if (job.body === "slow1") await scheduler.wait(200);
   await jobs.for(job.body).enqueue(receipts, job.body);
 });
 const { A, B } = env as Record<string, string>;
@@ -25,6 +26,10 @@ async function enqueueInTurn(name: string): Promise<void> {
 
 const routes: Record<string, (name: string) => unknown> = {
   done: () => done.splice(0).sort(),
+  one: (name) => jobs.enqueue(receipts, name),
+  async slowly(name) {
+    for (const n of [1, 2, 3, 4]) await jobs.enqueue(receipts, name + n).then(() => scheduler.wait(100));
+  },
   "in-turn": enqueueInTurn,
   async background(name) {
     await enqueueInTurn(name);

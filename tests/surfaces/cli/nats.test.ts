@@ -87,22 +87,22 @@ test("commands other than enqueue, pause and worker do not create a queue with a
   }
 });
 
+test("a password without a user is refused before connecting", () => {
+  expect(() => chooseBroker("ws://a", { EDDY_NATS_PASSWORD: "hush" })).toThrow(
+    new Error("Missing EDDY_NATS_USER: EDDY_NATS_PASSWORD is set without it"),
+  );
+});
+
 test.each([
-  [{ EDDY_NATS_PASSWORD: "hush" }, "Missing EDDY_NATS_USER: EDDY_NATS_PASSWORD is set without it"],
+  [{ EDDY_BROKER_TOKEN: "hush\n" }, { token: "hush" }],
   [
-    { EDDY_BROKER_TOKEN: "hush\n" },
-    "Invalid EDDY_BROKER_TOKEN: it begins or ends with white space. Remove that",
+    { EDDY_NATS_USER: " ada", EDDY_NATS_PASSWORD: "hu sh " },
+    { user: "ada", password: "hu sh" },
   ],
-  [
-    { EDDY_NATS_USER: "ada", EDDY_NATS_PASSWORD: "hush " },
-    "Invalid EDDY_NATS_PASSWORD: it begins or ends with white space. Remove that",
-  ],
-  [
-    { EDDY_BROKER_NKEY_SEED: "SUhush\n" },
-    "Invalid EDDY_BROKER_NKEY_SEED: it begins or ends with white space. Remove that",
-  ],
-])("a malformed login is refused before connecting: %o", (env, text) => {
-  expect(() => chooseBroker("ws://127.0.0.1:9", env)).toThrow(new Error(text));
+  [{ EDDY_BROKER_NKEY_SEED: "SUhush\r\n" }, { nkeySeed: "SUhush" }],
+  [{ EDDY_NATS_CREDS: "user.creds\n" }, { credentialsFile: "user.creds" }],
+])("a pasted login is trimmed: %o", (env, login) => {
+  expect(chooseBroker("ws://a", env).login).toEqual(login);
 });
 
 test("an address with a fragment is refused before connecting", () => {

@@ -303,7 +303,7 @@ describe("an invalid broker is reported without its secrets", () => {
     ["wss://a,wss://b?replicas=9", "replicas=9. Use a number from 1 to 5, such as ?replicas=3", {}],
     ["redis://:hush@127.0.0.1:6379/jobs", "not a database number", {}],
     ["amqp:hush", "malformed URL. Write amqp://HOST or amqps://HOST", {}],
-    ["nats://hush@127.0.0.1", "Use the address of the server's WebSocket listener", {}],
+    ["nats://hush@127.0.0.1", "the URL contains credentials. Put them into EDDY_BROKER_TOKEN", {}],
     ["hush", "unknown kind of broker", {}],
     ["sqlite:", "the file is missing", {}],
     ["sqlite::memory:", "expected the path of a file. Write sqlite:FILE, or memory:", {}],

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { NatsBroker as Adapter } from "../../../../adapters/nats/mod.ts";
+import { NatsBroker as Adapter } from "../../../../adapters/nats/websocket_broker.ts";
 import { withRehearsal } from "./imported_adapters.ts";
 import { openRehearsedNats } from "./nats_replies.ts";
 

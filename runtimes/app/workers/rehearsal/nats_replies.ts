@@ -8,9 +8,9 @@ import { STAND_INS, type WithStandIns } from "../../../../adapters/kit/stand_ins
 import { NO_MESSAGE_FOUND, STREAM_NOT_FOUND } from "../../../../adapters/nats/api.ts";
 import { consumerConfig, deadStream, jobsStream } from "../../../../adapters/nats/config.ts";
 import { nats } from "../../../../adapters/nats/library.ts";
-import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { queueNamesOf } from "../../../../adapters/nats/names.ts";
 import type { NatsBrokerOptions, NatsStandIns } from "../../../../adapters/nats/options.ts";
+import { NatsBroker } from "../../../../adapters/nats/websocket_broker.ts";
 import type { OpenRehearsed, Stage } from "./stage.ts";
 
 const DEDUPE_WINDOW_MS = 600_000;

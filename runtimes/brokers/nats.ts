@@ -4,17 +4,23 @@
  * @module
  */
 import { warnOnConsole } from "../../adapters/kit/options.ts";
-import { isUserSeed, readCredentials } from "../../adapters/nats/login.ts";
+import {
+  isUserSeed,
+  LOGIN_SOURCE,
+  type LoginSource,
+  readCredentials,
+  type WithLoginSource,
+} from "../../adapters/nats/login.ts";
 import type { NatsBrokerOptions } from "../../adapters/nats/options.ts";
 import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 import { isPlain } from "../../src/util/validate.ts";
-import { type NatsSpec, natsUrls, type OneNodeSpec } from "./spec.ts";
+import { loginRefused, type NatsSpec, natsUrls, type OneNodeSpec } from "./spec.ts";
 
 /** The parts that differ between a process and a Worker. */
 interface NatsRuntime {
-  create(options: NatsBrokerOptions): Broker;
+  create(options: NatsBrokerOptions & WithLoginSource): Broker;
   readCredentialsFile(path: string): Promise<string>;
   readonly onWarning?: (text: string) => void;
 }
@@ -29,11 +35,19 @@ export async function connectNats(
   const credentials =
     credentialsFile === undefined ? spec.login.credentials : await readCredentialsFile(credentialsFile);
   for (const text of warningsAbout(natsUrls(spec))) onWarning(text);
+  const source: LoginSource = {
+    refusal: (expiredAt) => loginRefused(spec, expiredAt),
+    // The file can be missing or half written while it is replaced. The last login then stays.
+    ...(credentialsFile && {
+      reread: () => readCredentialsFile(credentialsFile).then(readCredentials, () => undefined),
+    }),
+  };
   try {
     return create({
       url: natsUrls(spec),
       ...{ prefix, replicas, maxBytes, storage, index, connectTimeoutMs },
       ...{ token, user, password, nkeySeed, credentials },
+      [LOGIN_SOURCE]: source,
       onWarning,
       openWebSocket: (url) => platform.openWebSocket(url),
       now: () => platform.now(),
