@@ -33,9 +33,9 @@ export interface NatsSource {
 
 export interface NatsBrokerOptions extends LoginOptions {
   /**
-   * A server's address without credentials: `ws://…` or `wss://…`, and on Bun, Deno and Node also `nats://…`
-   * or `tls://…`. Pass several for several nodes of one cluster. The other nodes are learned from the first
-   * one that responds.
+   * A server's address without credentials: `ws://…` or `wss://…`, and on Bun, Deno and Node also
+   * `nats://…` or `tls://…`. Pass several for several nodes of one cluster. The other nodes are learned
+   * from the first one that responds.
    */
   readonly url: string | readonly string[];
   /**
@@ -138,7 +138,7 @@ const PINGS_UNANSWERED = 2;
 const ADDRESSES = v.pipe(
   v.custom<string | readonly string[]>(
     (url) => [url].flat().length > 0 && [url].flat().every(isNatsUrl),
-    "the ws:// or wss:// address of a server, nats://HOST:PORT or tls://HOST:PORT, as a text or a list of texts",
+    "the ws:// or wss:// address of a server, nats://HOST:PORT or tls://HOST:PORT as a text, or a list of them",
   ),
   v.transform((url) => [url].flat().map((text) => new URL(text))),
   v.check(

@@ -18,7 +18,7 @@ export function tcpTransport(): Transport | undefined {
 /** @param given the user's own addresses. */
 export function tcpTarget(url: string, given: readonly string[]): TcpTarget {
   const { protocol, port } = new URL(url);
-  const { isIP } = process.getBuiltinModule("node:net");
+  const { isIP } = globalThis.process.getBuiltinModule("node:net");
   // A cluster usually reports IP addresses, while its certificates have the name that the user gave.
   const hosts = (given.includes(url) ? [url] : [url, ...given]).map(hostOf);
   return {

@@ -35,7 +35,7 @@ export class TcpSocket {
 
   constructor(target: TcpTarget) {
     // An import would fail in bundles for hosts that have only WebSockets.
-    const socket = process.getBuiltinModule("node:net").connect(target.port, target.host);
+    const socket = globalThis.process.getBuiltinModule("node:net").connect(target.port, target.host);
     this.#socket = this.#watched(socket);
     socket.once("connect", () => {
       socket.setNoDelay(true);
@@ -43,7 +43,7 @@ export class TcpSocket {
     });
     let received = new Uint8Array();
     const collect = (chunk: Uint8Array): void => {
-      received = process.getBuiltinModule("node:buffer").Buffer.concat([received, chunk]);
+      received = globalThis.process.getBuiltinModule("node:buffer").Buffer.concat([received, chunk]);
       if (!chunk.includes(0x0a) && received.length < MAX_GREETING_BYTES) return;
       socket.off("data", collect);
       this.#greeted(received, target);
@@ -73,7 +73,7 @@ export class TcpSocket {
     if (rest.length > 0) return this.#fail(rest.join(" "));
     const options = { socket: this.#socket, host, ...(servername && { servername }) };
     this.#isEncrypted = true;
-    this.#socket = this.#watched(process.getBuiltinModule("node:tls").connect(options));
+    this.#socket = this.#watched(globalThis.process.getBuiltinModule("node:tls").connect(options));
     this.#socket.once("secureConnect", () => this.#passOn(received));
   }
 

@@ -54,6 +54,7 @@ describe("imports", () => {
     const allowed = (source: Source, to: string) => {
       const own = source.path.split("/")[1] as string;
       if (room(to) === "src" || to === "valibot") return true;
+      if (to === "node:net" && source.path === "adapters/nats/tcp_socket.ts") return true;
       // The rest of the Redis adapter also runs on Workers.
       if (/^(node:|@redis\/client$|adapters\/redis\/tcp\/)/.test(to) && own === "redis")
         return source.path.startsWith("adapters/redis/tcp/");
@@ -272,6 +273,12 @@ describe("the walls", () => {
     expect(links(shim, (_, to) => /^(adapters|runtimes)\/(?!platform\/)/.test(to))).toEqual([
       "runtimes/platform/workers.ts imports runtimes/workers/types.ts",
     ]);
+  });
+
+  test("keep the TCP socket of NATS out of Workers", () => {
+    const entries = ["runtimes/app/workers_nats.ts", "runtimes/app/workers/rehearsal/nats_adapter.ts"];
+    expect(reachedFrom(entries, "loads")).not.toContain("adapters/nats/tcp_socket.ts");
+    expect(reachedFrom(["adapters/nats/mod.ts"], "loads")).toContain("adapters/nats/tcp_socket.ts");
   });
 
   test("keep the worker out of a command that only reads", () => {
