@@ -81,7 +81,8 @@ async function listSorted(
   most: number,
 ): Promise<{ subjects: string[]; listedUntil: PerLevel<number> }> {
   const { names, subjectCount } = queue;
-  const isSortable = subjectCount <= SORTABLE_SUBJECTS;
+  // Before 2.10, each filter makes the server read all subjects.
+  const isSortable = subjectCount <= SORTABLE_SUBJECTS || api.session.isOlderThan("2.10");
   const until = isSortable ? Infinity : (Math.ceil((await queue.serverNow(api)) / SOON_MS) + 1) * SOON_MS;
   const listedUntil: PerLevel<number> = [until, until, until];
   const listing = (isSortable ? [[]] : periodsBefore(until)).map(async (digits) => {

@@ -24,7 +24,7 @@ export async function* walk(
   // Most callers need only this one.
   yield [first];
   first = await next(first.sequence + 1);
-  for (let lanes = 1; first !== undefined; ) {
+  for (let lanes = 4; first !== undefined; ) {
     const page = [first];
     const start: number = first.sequence + 1;
     const ends = await Promise.all(
