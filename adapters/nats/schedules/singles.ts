@@ -38,7 +38,7 @@ export class Singles {
   /** Reads all in one round trip. */
   async read(names: readonly string[]): Promise<QueueRecord[]> {
     const { store, names: streams } = this.#queue;
-    const subjects = this.#keysOf(names).map((key) => store.subjectOf(key));
+    const subjects = this.possible(names).map((name) => store.subjectOf(keyOf(name.split(":"))));
     if (subjects.length === 0) return [];
     const reading = (await this.#api.newest(streams.state, subjects)).map(
       async (message) =>
@@ -47,18 +47,6 @@ export class Singles {
           store.read<QueueRecord>(this.#api, store.keyOf(message.subject))),
     );
     return (await Promise.all(reading)).flatMap((entry) => entry?.value ?? []);
-  }
-
-  /** Returns the entries by name. Their texts are left out, because together they may not fit into memory. */
-  async entries(names: readonly string[]): Promise<Map<string, StateEntry<QueueRecord>>> {
-    const found = new Map<string, StateEntry<QueueRecord>>();
-    const reading = this.#keysOf(names).map(async (key) => {
-      const entry = await this.#queue.store.read<QueueRecord>(this.#api, key);
-      if (entry !== undefined)
-        found.set(entry.value.name, { ...entry, value: { ...entry.value, value: "" } });
-    });
-    await Promise.all(reading);
-    return found;
   }
 
   /** Returns at least the names between these two, in any order. */
@@ -71,30 +59,50 @@ export class Singles {
     return keys.map((key) => fromToken(key.slice(`${RECORD}._`.length).replaceAll("._", ":")));
   }
 
-  #keysOf(names: readonly string[]): string[] {
-    return names
-      .filter((name) => this.#initials.includes(name.charAt(0)))
-      .map((name) => keyOf(name.split(":")));
+  /** Returns those of the names that a single may have. */
+  possible(names: readonly string[]): string[] {
+    return names.filter((name) => this.#initials.includes(name.charAt(0)));
   }
 }
 
-/** Writes records. Returns those that the fence has stopped. */
+/** Returns the entries by name. Their texts are left out, because together they may not fit into memory. */
+export async function singleEntries(
+  store: StateStore,
+  api: JetStreamApi,
+  names: readonly string[],
+): Promise<Map<string, StateEntry<QueueRecord>>> {
+  const found = new Map<string, StateEntry<QueueRecord>>();
+  const reading = names.map(async (name) => {
+    const entry = await store.read<QueueRecord>(api, keyOf(name.split(":")));
+    if (entry !== undefined) found.set(name, { ...entry, value: { ...entry.value, value: "" } });
+  });
+  await Promise.all(reading);
+  return found;
+}
+
+/**
+ * Writes records. Returns those that the fence has stopped.
+ *
+ * @param replaceable the entries that have passed the fence already, by name.
+ */
 export async function putSingles(
   { store }: NatsQueueState,
   api: JetStreamApi,
   records: readonly QueueRecord[],
   fence: Fence,
+  replaceable?: ReadonlyMap<string, StateEntry<QueueRecord>>,
 ): Promise<QueueRecord[]> {
   if (records.length === 0) return [];
   const stopped: QueueRecord[] = [];
   const listing = listInitials(store, api, records);
   const writing = records.map((record) => {
+    const known = replaceable?.get(record.name);
     const put = async (old: unknown): Promise<QueueRecord | undefined> => {
-      if (old === undefined || (await fence())) return record;
+      if (old === undefined || old === known?.value || (await fence())) return record;
       stopped.push(record);
       return undefined;
     };
-    return store.update(api, keyOf(record.name.split(":")), put, null);
+    return store.update(api, keyOf(record.name.split(":")), put, known ?? null);
   });
   await allEnded<unknown>([listing, ...writing]);
   return stopped;

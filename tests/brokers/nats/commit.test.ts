@@ -68,6 +68,49 @@ test("a worker that carries out its save late replaces no newer record", async (
   expect(await read(queue, ALL)).toEqual(["page=3"]);
 });
 
+test.each([
+  ["its fence", /"last_by_subj":"[^"]+\.job\./],
+  ["the root", /HPUB \S+shared\.records /],
+  ["the other records", /MSG\.DELETE|HPUB \S+_page /],
+])("a worker that stalls before %s replaces and deletes no newer record", async (_, request) => {
+  const [stalled, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  let sent = "";
+  const open = gated(async (text) => {
+    sent += text;
+    if (!sent.includes('"kind":"records"') || !request.test(text)) return;
+    stalled.resolve();
+    await resumed.promise;
+  });
+  const slow = await nats.open(nats.name(), { openWebSocket: open });
+  const queue = await nats.open(slow.name);
+  const writes = (value: string) => [write("owner", value, 600_000), write("page", value)];
+  await put(queue, "a");
+  const delivery = await next(slow);
+  await slow.renew([delivery.leaseId]);
+  await save(slow, delivery, "1", [...writes("1"), write("third", "1")]);
+  const late = save(slow, delivery, "2", [...writes("2"), write("third")]);
+  await stalled.promise;
+  await nats.operator.publish(/\$JS\.ACK\.\S+/.exec(sent)![0], "-NAK");
+  await save(queue, await next(queue), "3", [...writes("3"), write("third", "3")]);
+  resumed.resolve();
+  await late;
+  expect(await read(queue, ALL)).toEqual(["owner=3", "page=3", "third=3"]);
+});
+
+test("a save that replaces and deletes records checks its fence once, and sends no write in vain", async () => {
+  let sent = "";
+  const queue = await nats.open(nats.name(), { openWebSocket: tapped((text) => (sent += text)) });
+  await put(queue, "a");
+  const delivery = await next(queue);
+  await save(queue, delivery, "1", [write("due", "1", 600_000), write("entry", "1"), write("ready", "")]);
+  sent = "";
+  await save(queue, delivery, "2", [write("due", "2", 600_000), write("entry", "2"), write("ready")]);
+  // An unanswered request is sent again with the same reply subject.
+  const count = (request: RegExp) => new Set(sent.match(request)).size;
+  expect([count(/PUB .+\r\n\{"last_by_subj":"[^"]+\.job\./g), count(/HPUB \S+_entry \S+/g)]).toEqual([1, 1]);
+  expect(await read(queue, ALL)).toEqual(["due=2", "entry=2"]);
+});
+
 test("a record can gain and lose its due time", async () => {
   const queue = await nats.open(nats.name());
   await put(queue, "a");
