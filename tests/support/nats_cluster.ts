@@ -30,8 +30,8 @@ export class NatsCluster {
     this.#links = links;
   }
 
-  /** Starts the nodes. Resolves when they have elected a leader. */
-  static async start(version: NatsVersion = "2.10"): Promise<NatsCluster> {
+  /** Starts the nodes. Resolves when they have elected a leader. `cutOff` needs `canBeCut`. */
+  static async start(version: NatsVersion = "2.10", { canBeCut = true } = {}): Promise<NatsCluster> {
     const ports = await Promise.all(Array.from({ length: SIZE }, () => freePort()));
     const links: Link[] = [];
     // Each node has to name all others. Otherwise it expects a smaller cluster, whose leader may omit one.
@@ -50,7 +50,7 @@ export class NatsCluster {
           name: `node-${index}`,
           // Nodes also connect to the addresses that others advertise. Port 1 refuses them, so the links stay
           // the only way.
-          config: `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, advertise: "127.0.0.1:1", routes: [${routes}] }`,
+          config: `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, advertise: "127.0.0.1:${canBeCut ? 1 : port}", routes: [${routes}] }`,
         });
       }),
     );
