@@ -2,7 +2,7 @@
  * Compares how fast a worker empties a backlog on NATS with another version: ready jobs, and delayed jobs
  * that have come due together. Prints the medians of runs that take turns, each on a new server.
  *
- * `bun bench/programs/nats_backlog.ts [commit or folder] [--only ready|due] [--jobs 100000] [--rounds 3]`
+ * `bun bench/programs/nats_backlog.ts [commit or folder] [--only ready|due] [--jobs 100000] [--rounds 2]`
  *
  * @module
  */
@@ -19,7 +19,7 @@ const { values: flags, positionals } = parseArgs({
   options: {
     only: { type: "string" },
     jobs: { type: "string", default: "100000" },
-    rounds: { type: "string", default: "3" },
+    rounds: { type: "string", default: "2" },
   },
 });
 const [other = "23faddf0"] = positionals;
