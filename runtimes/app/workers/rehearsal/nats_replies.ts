@@ -82,8 +82,10 @@ class RehearsedConnection {
     const wishes = { storage: "file", replicas: 1 } as const;
     const position = { consumer_seq: 0, stream_seq: 0 };
     const config = consumerConfig("eddy_normal", names.subject, LEASE_MS);
-    const consumer = { name: "eddy_normal", config, delivered: position, ack_floor: position };
-    const state = { messages: 1, first_seq: 1, last_seq: 1 };
+    const messages = this.#hasJob ? 1 : 0;
+    const counts = { num_pending: messages, num_ack_pending: 0 };
+    const consumer = { name: "eddy_normal", config, delivered: position, ack_floor: position, ...counts };
+    const state = { messages, first_seq: 1, last_seq: 1 };
     if (subject.endsWith(names.state)) return { error: { code: 404, err_code: STREAM_NOT_FOUND } };
     if (subject.includes(".MSG.GET.")) return { error: { code: 404, err_code: NO_MESSAGE_FOUND } };
     if (subject.includes(".CONSUMER.LIST.")) return { total: 1, consumers: [consumer] };
