@@ -71,7 +71,7 @@ export class Admin {
 
   /** Returns the sizes, and the times that show if anything drains the queue's jobs. */
   async overview(timeoutMs: number): Promise<QueueOverview> {
-    const { names, consumers, clock, throttle } = this.#queue;
+    const { names, consumers, clock, store } = this.#queue;
     const api = await this.#queue.api("sizes", timeoutMs);
     const [standing, dead, paused] = await Promise.all([
       this.#look("sizes", timeoutMs, FEW_SUBJECTS),
@@ -90,7 +90,7 @@ export class Admin {
     }
     const [{ oldestAt, dueAt }, stopping] = await Promise.all([
       this.#nextJob(standing),
-      held > 0 && throttle.ledger.value?.perKey ? countStopping(this.#queue, api) : 0,
+      held > 0 && store.exists ? countStopping(this.#queue, api) : 0,
     ]);
     const sizes = {
       ready,

@@ -112,8 +112,8 @@ describe.each(Object.keys(STORES))("%s", (name) => {
         expect(await app[way].schedules.remove(mails, "ada")).toBe(existed);
     });
 
-    test("acts on exactly one key, or says that it cannot", async () => {
-      const mails = failing({ limits: name === "nats" ? {} : { perKey: { ordered: true } } });
+    test("acts on exactly one key", async () => {
+      const mails = failing({ limits: { perKey: { ordered: true } } });
       await using app = open([mails]);
       const api = app[way];
       expect(await api.counts(mails)).toEqual(NONE);
@@ -122,8 +122,6 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       await expect(api.bulk("pause", ofKey)).rejects.toThrow("plain handler");
       await expect(app.jobs.list(ofKey)).rejects.toThrow("Use peek");
       await expect(api.peek(mails, { state: "ready", key: undefined as never })).rejects.toThrow("undefined");
-      if (name === "nats")
-        return expect(api.bulk("cancel", ofKey)).rejects.toThrow("nats broker does not support key");
       const key = (n: number) => ({ key: ["c 4", "c 42", "C 4"][n % 3] });
       await app.jobs.enqueueMany(mails, numbered(6, key));
       await app.drain();
@@ -138,114 +136,127 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     });
   });
 
-  if (name !== "nats")
-    test("cancels one key in all queues of a busy app, with its runs and its running jobs", async () => {
-      const seen: string[] = [];
-      const slow = fresh().handle(
-        ({ signal }) =>
-          seen.push("runs") && new Promise((resolve) => signal.addEventListener("abort", resolve)),
+  test("cancels one key in all queues of a busy app, with its runs and its running jobs", async () => {
+    const seen: string[] = [];
+    const slow = fresh().handle(
+      ({ signal }) =>
+        seen.push("runs") && new Promise((resolve) => signal.addEventListener("abort", resolve)),
+    );
+    const orders = fresh().workflow((run) =>
+      run
+        .step("charge", () => seen.push("charge"), { undo: () => seen.push("refund") })
+        .then(() => run.waitFor("paid")),
+    );
+    const mails = failing();
+    await using app = open([slow, orders, mails], { grace: 0 });
+    const size = sized(3_000, 100_000);
+    await app.jobs.enqueueMany(
+      mails,
+      numbered(size, (n) => ({ key: `${n % 1_000}`, delay: "1d" })),
+    );
+    for (const one of [slow, orders]) await app.jobs.enqueue(one, 0, { key: "4" });
+    await app.jobs.start();
+    await until("both run", () => seen.length === 2);
+    expect(await app.jobs.bulk("cancel", { key: "4" })).toEqual({ changed: size / 1_000 + 2, refused: [] });
+    await until("the refund", () => seen.includes("refund"));
+    expect([await app.jobs.counts(slow), await app.jobs.counts(mails)]).toEqual([
+      NONE,
+      { ...NONE, delayed: size * 0.999 },
+    ]);
+  });
+
+  describe("with keys", () => {
+    test("a cancel starts none of the jobs that wait behind a failed one", async () => {
+      const ran: number[] = [];
+      const syncs = fresh().handle((job) => ran.push(job.body) && fail(), {
+        backoff: () => "1h",
+        limits: { perKey: { ordered: true } },
+      });
+      await using app = open([syncs]);
+      await app.jobs.start();
+      await app.jobs.enqueueMany(
+        syncs,
+        numbered(40, () => ({ key: "a" })),
       );
-      const orders = fresh().workflow((run) =>
-        run
-          .step("charge", () => seen.push("charge"), { undo: () => seen.push("refund") })
-          .then(() => run.waitFor("paid")),
+      await until("the first waits", async () => (await app.jobs.counts(syncs)).delayed === 1);
+      expect([(await app.jobs.bulk("cancel", { key: "a" })).changed, ran]).toEqual([40, [0]]);
+    });
+
+    test("a cancelled job no longer counts as running, though its handler goes on", async () => {
+      const [began, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+      const syncs = fresh().handle(() => {
+        began.resolve();
+        return mayEnd.promise;
+      });
+      await using app = open([syncs]);
+      await using operator = open([syncs]);
+      const { id } = await app.jobs.enqueue(syncs, 0, { key: "a" });
+      await app.jobs.start();
+      await began.promise;
+      await operator.jobs.cancel(syncs, id);
+      expect(await operator.jobs.counts(syncs).finally(mayEnd.resolve)).toEqual(NONE);
+    });
+
+    test("a cancel reaches scheduled runs that have not begun, and counts each run once", async () => {
+      const ran: number[] = [];
+      const syncs = fresh().workflow((run) => run.step("sync", () => ran.push(run.body)));
+      await using app = open([syncs], { schedules: schedules() });
+      await app.jobs.schedules.set(every("a", "1d", syncs, 1, { key: "a", start: new Date("2100") }));
+      await app.jobs.schedules.trigger(syncs, "a");
+      await app.jobs.enqueue(syncs, 2, { key: "a" });
+      expect(await app.jobs.bulk("cancel", { key: "a" })).toEqual({ changed: 2, refused: [] });
+      await app.drain();
+      expect([ran, await app.jobs.counts(syncs)]).toEqual([[], NONE]);
+    });
+
+    test("a cancel finds the follow-ups of jobs that end meanwhile", async () => {
+      const later = failing({}, queue<number>("a-later"));
+      const first = fresh().handle((job) => job.enqueue(later, 0, { key: "a", delay: "1h" }));
+      await using app = open([first, later]);
+      await app.jobs.counts(later);
+      await app.jobs.enqueueMany(
+        first,
+        numbered(2, () => ({ key: "a" })),
       );
+      const { cursor } = await app.jobs
+        .bulk(
+          "cancel",
+          { key: "a" },
+          { onProgress: (page) => page.cursor?.startsWith(first.name) && fail("cut off", page) },
+        )
+        .catch((error) => error);
+      await app.jobs.drain({ budget: { maxJobs: 1 } });
+      expect((await app.jobs.bulk("cancel", { key: "a" }, { cursor })).changed).toBe(2);
+    });
+
+    test("a cancel reaches the job that waits for a group, and leaves its members", async () => {
+      const [parts, mails] = [fresh().handle(() => {}), failing()];
+      await using app = open([parts, mails]);
+      for (const key of ["a", "b"])
+        await app.jobs.enqueueMany(parts, numbered(2), { whenDone: jobFor(mails, 0, { key }) });
+      expect((await app.jobs.bulk("cancel", { key: "a" })).changed).toBe(1);
+      expect((await app.drain()).acked).toBe(4);
+      expect((await app.jobs.peek(mails, { state: "failed" })).jobs).toMatchObject([{ key: "b" }]);
+    });
+
+    test("pages skip no job when cancels change the keys' turns", async () => {
       const mails = failing();
-      await using app = open([slow, orders, mails], { grace: 0 });
-      const size = sized(3_000, 100_000);
+      await using app = open([mails]);
       await app.jobs.enqueueMany(
         mails,
-        numbered(size, (n) => ({ key: `${n % 1_000}`, delay: "1d" })),
+        numbered(12, (n) => ({ key: `k${n % 2}` })),
       );
-      for (const one of [slow, orders]) await app.jobs.enqueue(one, 0, { key: "4" });
-      await app.jobs.start();
-      await until("both run", () => seen.length === 2);
-      expect(await app.jobs.bulk("cancel", { key: "4" })).toEqual({ changed: size / 1_000 + 2, refused: [] });
-      await until("the refund", () => seen.includes("refund"));
-      expect([await app.jobs.counts(slow), await app.jobs.counts(mails)]).toEqual([
-        NONE,
-        { ...NONE, delayed: size * 0.999 },
-      ]);
+      const seen = new Set<number>();
+      let cursor: string | undefined;
+      do {
+        const page = await app.jobs.peek(mails, { state: "ready", limit: 6, cursor });
+        for (const { id, key, body } of page.jobs)
+          if (seen.add(body) && key === "k0") await app.jobs.cancel(mails, id);
+        cursor = page.cursor;
+      } while (cursor);
+      expect(seen.size).toBe(12);
     });
-
-  if (name !== "nats")
-    describe("with keys", () => {
-      test("a cancel starts none of the jobs that wait behind a failed one", async () => {
-        const ran: number[] = [];
-        const syncs = fresh().handle((job) => ran.push(job.body) && fail(), {
-          backoff: () => "1h",
-          limits: { perKey: { ordered: true } },
-        });
-        await using app = open([syncs]);
-        await app.jobs.start();
-        await app.jobs.enqueueMany(
-          syncs,
-          numbered(40, () => ({ key: "a" })),
-        );
-        await until("the first waits", async () => (await app.jobs.counts(syncs)).delayed === 1);
-        expect([(await app.jobs.bulk("cancel", { key: "a" })).changed, ran]).toEqual([40, [0]]);
-      });
-
-      test("a cancel reaches scheduled runs that have not begun, and counts each run once", async () => {
-        const ran: number[] = [];
-        const syncs = fresh().workflow((run) => run.step("sync", () => ran.push(run.body)));
-        await using app = open([syncs], { schedules: schedules() });
-        await app.jobs.schedules.set(every("a", "1d", syncs, 1, { key: "a", start: new Date("2100") }));
-        await app.jobs.schedules.trigger(syncs, "a");
-        await app.jobs.enqueue(syncs, 2, { key: "a" });
-        expect(await app.jobs.bulk("cancel", { key: "a" })).toEqual({ changed: 2, refused: [] });
-        await app.drain();
-        expect([ran, await app.jobs.counts(syncs)]).toEqual([[], NONE]);
-      });
-
-      test("a cancel finds the follow-ups of jobs that end meanwhile", async () => {
-        const later = failing({}, queue<number>("a-later"));
-        const first = fresh().handle((job) => job.enqueue(later, 0, { key: "a", delay: "1h" }));
-        await using app = open([first, later]);
-        await app.jobs.counts(later);
-        await app.jobs.enqueueMany(
-          first,
-          numbered(2, () => ({ key: "a" })),
-        );
-        const { cursor } = await app.jobs
-          .bulk(
-            "cancel",
-            { key: "a" },
-            { onProgress: (page) => page.cursor?.startsWith(first.name) && fail("cut off", page) },
-          )
-          .catch((error) => error);
-        await app.jobs.drain({ budget: { maxJobs: 1 } });
-        expect((await app.jobs.bulk("cancel", { key: "a" }, { cursor })).changed).toBe(2);
-      });
-
-      test("a cancel reaches the job that waits for a group, and leaves its members", async () => {
-        const [parts, mails] = [fresh().handle(() => {}), failing()];
-        await using app = open([parts, mails]);
-        for (const key of ["a", "b"])
-          await app.jobs.enqueueMany(parts, numbered(2), { whenDone: jobFor(mails, 0, { key }) });
-        expect((await app.jobs.bulk("cancel", { key: "a" })).changed).toBe(1);
-        expect((await app.drain()).acked).toBe(4);
-        expect((await app.jobs.peek(mails, { state: "failed" })).jobs).toMatchObject([{ key: "b" }]);
-      });
-
-      test("pages skip no job when cancels change the keys' turns", async () => {
-        const mails = failing();
-        await using app = open([mails]);
-        await app.jobs.enqueueMany(
-          mails,
-          numbered(12, (n) => ({ key: `k${n % 2}` })),
-        );
-        const seen = new Set<number>();
-        let cursor: string | undefined;
-        do {
-          const page = await app.jobs.peek(mails, { state: "ready", limit: 6, cursor });
-          for (const { id, key, body } of page.jobs)
-            if (seen.add(body) && key === "k0") await app.jobs.cancel(mails, id);
-          cursor = page.cursor;
-        } while (cursor);
-        expect(seen.size).toBe(12);
-      });
-    });
+  });
 
   describe("keepDead", () => {
     const deadOf = async ({ jobs }: ReturnType<typeof open>, own: HandledQueue) =>
