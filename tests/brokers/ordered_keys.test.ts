@@ -1,4 +1,4 @@
-// needs: redis
+// needs: redis, nats
 /**
  * Strict order for each key on real brokers, with several worker processes, failures and kills.
  * `bench/programs/limits_and_keys.ts` does the same with more jobs, and measures rates and fair turns.
@@ -8,6 +8,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startRedisOverHttp } from "../support/gateway.ts";
+import { startNats } from "../support/nats_server.ts";
 import { type Place, runOrdered } from "../support/worker_fleet.ts";
 
 const RUN = { workers: 3, jobs: 1_000, keys: 20, kills: 4, seed: 7 };
@@ -41,4 +42,10 @@ test("redis: no job of a key overtakes another one, and none is lost", () =>
     } finally {
       await redis.stop();
     }
+  }));
+
+test("nats: no job of a key overtakes another one, and none is lost", () =>
+  inFolder(async (directory) => {
+    const nats = await startNats();
+    await staysInOrder({ broker: nats.url, env: {}, directory }).finally(() => nats.stop());
   }));

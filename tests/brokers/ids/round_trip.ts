@@ -30,7 +30,7 @@ export async function expectRoundTrip(broker: Broker): Promise<void> {
     url: "http://127.0.0.1",
     fetch: async (url, init) => app.request(url, init),
   });
-  const jobs = IDS.map((id) => ({ body: 1, id, key: broker.capabilities.has("keys") ? id : undefined }));
+  const jobs = IDS.map((id) => ({ body: 1, id, key: id }));
   for (const duplicate of [false, true])
     expect(await client.enqueueMany("people", jobs)).toEqual(IDS.map((id) => ({ id, duplicate })));
 
@@ -58,8 +58,7 @@ export async function expectRoundTrip(broker: Broker): Promise<void> {
 
   const { json } = await post(app, "/v1/queues/people/redrive", JSON.stringify({ ids: [...IDS, "ö"] }));
   expect(json).toMatchObject({ redriven: IDS.length, absent: ["ö"] });
-  // NATS cannot look up single jobs.
-  for (const { id, key } of broker.name === "nats" ? [] : jobs) {
+  for (const { id, key } of jobs) {
     expect(await client.job("people", id)).toMatchObject({ id, key });
     expect(await client.cancel("people", id)).toBe("ready");
   }

@@ -177,12 +177,10 @@ describe.each(sized(["2.9"], ["2.9", "2.10"]))("limits on nats-server %s", (vers
     expect(moved).toEqual(["a", "b", "c"]);
   });
 
-  test("running and perKey are refused by name, and the rate stays", async () => {
+  test("perKey.rate is refused by name, and the rate stays", async () => {
     const one = await nats.open("refused", { rules: hourly(1) });
-    for (const limits of [{ running: 2 }, { perKey: { ordered: true } }]) {
-      const refusal = await nats.drain(scene("refused", limits).worker).catch(String);
-      expect(refusal).toContain(`limits.${Object.keys(limits)[0]}`);
-    }
+    const refusal = await nats.drain(scene("refused", { perKey: hourly(1) }).worker).catch(String);
+    expect(refusal).toContain("perKey.rate");
     expect((await one.sizes()).rules).toEqual(hourly(1));
   });
 });

@@ -10,7 +10,6 @@ import { untilIn, untilTrue } from "./waits.ts";
 export const KEY_SCENARIOS: readonly Scenario[] = [
   {
     name: "a handler pauses its ordered key after a 429, and the key goes on by itself",
-    needs: ["keys"],
     app: ({ record }) => {
       const posts = queue<number>("tenant-posts");
       let refusedAt: number | undefined;
@@ -30,7 +29,6 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "a step pauses its run's key after a 429, and its next attempt waits for the pause",
-    needs: ["keys"],
     app: ({ record }) => {
       let refusedAt = 0;
       const syncs = queue("tenant-syncs").workflow(
@@ -55,7 +53,6 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "a key is paused before its first job, others go on, and a resume runs its backlog",
-    needs: ["keys"],
     app: ({ record }) => {
       const calls = queue("tenant-calls");
       let hasOtherRun = false;
@@ -84,7 +81,7 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "one key gets more running jobs than the queue's rule, and another one a rate",
-    needs: ["keys"],
+    needs: ["limitKey"],
     app: ({ record }) => {
       const exports = queue("tenant-exports");
       const running = { big: 0, other: 0, slow: 0 };
@@ -126,7 +123,6 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
   ...(["job", "run"] as const).map(
     (kind): Scenario => ({
       name: `a ${kind} keeps its steps and its signals while its key is paused`,
-      needs: ["keys"],
       app: ({ record }) => {
         const imports = queue(`tenant-${kind}s`);
         const work = async (job: Pick<Job, "step" | "waitFor"> | Run): Promise<string> => {
@@ -153,7 +149,6 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
   ),
   {
     name: "a debounced job takes over the deadline of the one that it replaces",
-    needs: ["unique", "keys"],
     app: ({ record }) => {
       const drafts = queue<string>("debounced-drafts");
       return {

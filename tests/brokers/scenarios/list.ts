@@ -145,7 +145,6 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "ids, keys and durations work as people write them",
-    needs: ["keys"],
     app: ({ record }) => {
       const logins = queue("logins");
       const greetings = queue("greetings");
@@ -178,7 +177,6 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "the jobs of an ordered key wait for a retry",
-    needs: ["keys"],
     app: ({ record }) => {
       const changes = queue<string>("changes");
       const handler = changes.handle(
@@ -214,7 +212,6 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "only the attempt that succeeds enqueues its follow-ups in another queue",
-    needs: ["keys"],
     app: ({ record }) => {
       const orders = queue("orders");
       const receipts = queue("receipts", { codec: "bytes" });
@@ -306,7 +303,6 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "of two delayed jobs, one is cancelled and one is run now",
-    needsIndex: true,
     app: ({ record }) => {
       const trials = queue("trials");
       return {

@@ -34,10 +34,8 @@ export interface App extends Pick<WorkerOptions, "schedules" | "log"> {
 
 export interface Scenario {
   readonly name: string;
-  /** The capabilities that it needs and NATS lacks. */
-  readonly needs?: readonly Capability[];
-  /** True if it cancels a plain job before it starts. NATS needs the option `index` for that. */
-  readonly needsIndex?: boolean;
+  /** The capabilities and methods that it needs and NATS lacks. */
+  readonly needs?: readonly (Capability | "limitKey")[];
   readonly app: (world: World) => App;
   /** Fields that are left out are expected to be empty. */
   readonly expected: Partial<Outcome>;

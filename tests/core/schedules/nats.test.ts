@@ -178,13 +178,39 @@ describe.each(sized(["2.10"], ["2.9", "2.10"]))("schedules on nats-server %s", (
     await until("it ended", async () => (await all.list(work)).length === 0);
   });
 
-  test.each([
-    ['overlap: "skip"', { overlap: "skip" }, ""],
-    ["support key", { key: "k" }, ""],
-    ["300002 bytes", {}, "x".repeat(300_000)],
-  ] as const)("a schedule is refused when it is declared, set or moved: %s", async (text, options, body) => {
+  test("a schedule's job has its key", async () => {
+    const keys: unknown[] = [];
+    const work = queue("keyed").handle(({ key }) => keys.push(key));
+    const declared = schedules(every("tick", "1s", work, null, { key: "ada", overlap: "skip" }));
+    await nats.start(defineWorker({ queues: [work], schedules: declared, log() {} }));
+    await until("it ran twice", () => keys.length >= 2);
+    expect(keys.slice(0, 2)).toEqual(["ada", "ada"]);
+  });
+
+  test("runs are skipped while the last job waits, and go on once it is cleared", async () => {
+    const ran: string[] = [];
+    const work = queue("skips").handle(({ id }) => ran.push(id), {
+      limits: { rate: { jobs: 1, per: "1h" } },
+    });
+    const declared = schedules(every("tick", "1s", work, null, { overlap: "skip" }));
+    await nats.start(defineWorker({ queues: [work], schedules: declared, log() {} }), 2);
+    const opened = await nats.open(work.name);
+    const isWaiting = async () => ran.length > 0 && (await opened.sizes()).ready > 0;
+    await until("the second job waits", isWaiting);
+    const all = new Schedules(nats.deps());
+    const times = new Set();
+    await until(
+      "two more times have passed",
+      async () => times.add((await all.list(work))[0].nextAt).size > 2,
+    );
+    expect([ran.length, await opened.clear(["ready"])]).toEqual([1, 1]);
+    await until("the next job waits", isWaiting);
+  });
+
+  test("a schedule that is too large is refused when it is declared, set or moved", async () => {
+    const text = "300002 bytes";
     const { work, worker } = scene("refused");
-    const schedule = every("s", "1h", work, body, options);
+    const schedule = every("s", "1h", work, "x".repeat(300_000));
     const { broker, platform } = nats.deps();
     expect(await nats.drain(worker(schedule)).catch(String)).toContain(text);
     expect(await new Schedules({ broker, platform }).set(schedule).catch(String)).toContain(text);

@@ -20,7 +20,7 @@ const { sqlite, postgres, nats } = STORES;
 
 describe.each(Object.entries({ sqlite, postgres, nats, redis: () => startRedisOverHttp() }))(
   "%s",
-  (name, start) => {
+  (_, start) => {
     let store: Store;
     let broker: Broker;
     let jobs: Producer;
@@ -41,30 +41,24 @@ describe.each(Object.entries({ sqlite, postgres, nats, redis: () => startRedisOv
       return counts.reduce((sum, { ready, delayed, running }) => sum + ready + delayed + running, 0);
     }
 
-    const byKey =
-      name === "nats"
-        ? []
-        : ([
-            ["jobs", "key"],
-            ["runs", "key"],
-          ] as const);
-    test.each([...byKey, ["runs", "tag"] as const])(
-      "one cancel ends 30 chains of %s by %s",
-      async (kind, by) => {
-        const { begun, queues, start, query } = chains(platform, kind, by);
-        await using _ = await working(...queues);
-        await start(jobs);
-        await until("the chains run", () => begun.ada! > 60);
-        const far = new Producer({ broker: intercepted(broker, () => Bun.sleep(40)), platform });
-        expect((await far.bulk("cancel", query)).isIncomplete).toBeUndefined();
-        const { ada, bob } = begun;
-        await until(
-          "only the other chain goes on",
-          async () => begun.bob! > bob! + 3 && (await unfinished(...queues)) <= 1,
-        );
-        expect(begun.ada).toBe(ada!);
-      },
-    );
+    test.each([
+      ["jobs", "key"],
+      ["runs", "key"],
+      ["runs", "tag"],
+    ] as const)("one cancel ends 30 chains of %s by %s", async (kind, by) => {
+      const { begun, queues, start, query } = chains(platform, kind, by);
+      await using _ = await working(...queues);
+      await start(jobs);
+      await until("the chains run", () => begun.ada! > 60);
+      const far = new Producer({ broker: intercepted(broker, () => Bun.sleep(40)), platform });
+      expect((await far.bulk("cancel", query)).isIncomplete).toBeUndefined();
+      const { ada, bob } = begun;
+      await until(
+        "only the other chain goes on",
+        async () => begun.bob! > bob! + 3 && (await unfinished(...queues)) <= 1,
+      );
+      expect(begun.ada).toBe(ada!);
+    });
 
     test("a clear takes the children of its runs out of the list", async () => {
       const children = queue("children").workflow((run) => run.sleep("rest", "9 days"));

@@ -20,7 +20,11 @@ let nats: NatsServer;
 let serial = 0;
 
 beforeAll(async () => {
-  [redis, postgres, nats] = await Promise.all([startRedisOverHttp(), startPostgres(), startNats()]);
+  [redis, postgres, nats] = await Promise.all([
+    startRedisOverHttp(),
+    startPostgres(),
+    startNats({ maxPayload: 262_144 }),
+  ]);
 });
 afterAll(async () => {
   await Promise.all([redis?.stop(), postgres?.stop(), nats?.stop()]);
@@ -90,28 +94,36 @@ test("jobs arrive as they were: from SQLite to Redis, to Postgres, and back to S
 
 test("from NATS to Postgres, and back", async () => {
   const name = fresh();
-  const jobs = [job("plain", { headers: { "x-trace": "1" } }), job("later", { delayMs: DAY_MS })];
+  const jobs = [
+    job("plain", { headers: { "x-trace": "1" } }),
+    ...["first", "second", "third"].map((id) => job(id, { key: "k", priority: "low" })),
+    job("later", { delayMs: DAY_MS }),
+    job("unique", { delayMs: 2 * DAY_MS, key: "k", dedupe: true, unique: "untilStarted" }),
+  ];
   const before = await fill(await natsBroker(), name, jobs);
   const there = await eddy(["move", name, "--from", nats.url, "--to", postgres.url, "--json"]);
   expect([there.code, there.out, there.err]).toEqual([
     0,
-    `[{"queue":"${name}","moved":3,"duplicates":0,"held":0}]\n`,
+    `[{"queue":"${name}","moved":7,"duplicates":0,"held":0}]\n`,
     "",
   ]);
   expect(await at(postgres.connect(), name, everything)).toEqual(before);
   const back = await eddy(["move", name, "--from", postgres.url, "--to", nats.url]);
-  expect([back.code, back.out, back.err]).toEqual([0, `Moved 3 jobs of ${name}\n`, ""]);
+  expect([back.code, back.out, back.err]).toEqual([0, `Moved 7 jobs of ${name}\n`, ""]);
   const after = await at(await natsBroker(), name, everything);
   // NATS stores when a dead letter arrived.
   expect(after.map(({ diedAt: _, ...one }) => one)).toEqual(before.map(({ diedAt: _, ...one }) => one));
 });
 
-test("what the new broker cannot do is refused by name, and the jobs stay", async () => {
+test("what the new broker cannot take is refused by name, and the jobs stay", async () => {
   const name = fresh();
-  const before = await fill(postgres.connect(), name, [job("plain"), job("keyed", { key: "k" })]);
+  const before = await fill(postgres.connect(), name, [
+    job("plain"),
+    job("large", { body: "x".repeat(300_000) }),
+  ]);
   const { code, out, err } = await eddy(["move", name, "--from", postgres.url, "--to", nats.url]);
   expect([code, out]).toEqual([1, ""]);
-  expect(err).toContain(`The nats broker does not support key, which is set for job keyed of queue ${name}`);
+  expect(err).toContain(`job large of queue ${name}`);
   expect(ids(await at(postgres.connect(), name, everything))).toEqual(ids(before));
 });
 

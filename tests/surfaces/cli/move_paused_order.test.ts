@@ -1,6 +1,7 @@
-// needs: redis, postgres
+// needs: redis, nats, postgres
 import { expect, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { startNats } from "../../support/nats_server.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { startRedis } from "../../support/redis_server.ts";
 import { scratch } from "./process.ts";
@@ -11,7 +12,14 @@ test("a paused key keeps its strict order through moves out of each store", asyn
   const folder = stack.use(await scratch());
   const redis = stack.adopt(await startRedis({ persist: true }), (one) => one.stop());
   const postgres = stack.adopt(await startPostgres(), (one) => one.stop());
-  const urls = [`sqlite:${folder.file("a")}`, redis.url, postgres.url, `sqlite:${folder.file("b")}`];
+  const nats = stack.adopt(await startNats(), (one) => one.stop());
+  const urls = [
+    `sqlite:${folder.file("a")}`,
+    redis.url,
+    nats.url,
+    postgres.url,
+    `sqlite:${folder.file("b")}`,
+  ];
   const ran: number[] = [];
   const syncs = queue<number>("syncs").handle((job) => void ran.push(job.body), {
     limits: { perKey: { ordered: true } },
@@ -21,12 +29,12 @@ test("a paused key keeps its strict order through moves out of each store", asyn
   );
   await apps[0]!.pauseKey(syncs, "ada");
   for (const body of [1, 2, 3, 4, 5]) await apps[0]!.enqueue(syncs, body, { key: "ada" });
-  for (const at of [0, 1, 2]) {
+  for (const at of [0, 1, 2, 3]) {
     expect(await apps[at]!.drain()).toMatchObject({ acked: 0, leftDelayed: 1 });
     const { out } = await eddy(["move", "--from", urls[at]!, "--to", urls[at + 1]!]);
     expect(out).toBe("Moved 5 jobs of syncs\n");
   }
-  await apps[3]!.resumeKey(syncs, "ada");
-  await apps[3]!.drain();
+  await apps[4]!.resumeKey(syncs, "ada");
+  await apps[4]!.drain();
   expect(ran).toEqual([1, 2, 3, 4, 5]);
 }, 60_000);

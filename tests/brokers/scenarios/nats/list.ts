@@ -53,42 +53,4 @@ export const NATS_SCENARIOS: readonly Scenario[] = [
     },
     expected: { recorded: [["Müller 😀 a.*.>", "auth0|123"]] },
   },
-  {
-    name: "only the attempt that succeeds enqueues its follow-up, with bytes, priority and headers",
-    app: ({ record }) => {
-      const orders = queue("orders");
-      const receipts = queue("receipts", { codec: "bytes" });
-      const options = { priority: "low", headers: { shop: "7" }, delayMs: 50 } as const;
-      return {
-        queues: [
-          orders.handle(async (job) => {
-            await job.enqueue(receipts, new Uint8Array([job.attempt, 0, 255]), options);
-            if (job.attempt === 1) job.retry({ delayMs: 20 });
-          }),
-          receipts.handle((job) => record([[...job.bytes], job.priority, job.headers.shop])),
-        ],
-        start: (producer) => producer.enqueue(orders, null),
-      };
-    },
-    expected: { recorded: [[[2, 0, 255], "low", "7"]] },
-  },
-  {
-    name: "a key is refused by name, from a producer and from a handler",
-    app: ({ record }) => {
-      const changes = queue("changes");
-      return {
-        queues: [changes.handle((job) => job.enqueue(changes, null, { key: "ada" }))],
-        async start(producer) {
-          await producer
-            .enqueue(changes, null, { key: "ada" })
-            .catch((error) => record(error.message.split(",")[0]));
-          await producer.enqueue(changes, null);
-        },
-      };
-    },
-    expected: {
-      recorded: ["The nats broker does not support key"],
-      dead: [{ attempts: 1, error: "The nats broker does not support key" }],
-    },
-  },
 ];

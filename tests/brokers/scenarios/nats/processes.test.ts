@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { DENO, ROOT } from "../../../hosts/deno/process.ts";
 import { NODE } from "../../../hosts/node/process.ts";
+import { LONG } from "../../../support/nats_fixture.ts";
 import { startNats } from "../../../support/nats_server.ts";
 import { shareOf } from "../../../support/share.ts";
 import { sized } from "../../../support/sized.ts";
@@ -14,8 +15,9 @@ import type { Progress } from "../scenario.ts";
 import { NATS_SCENARIOS } from "./list.ts";
 
 test("scenarios are left out only for capabilities that NATS lacks", () => {
-  const { capabilities } = new NatsBroker({ url: "ws://127.0.0.1" });
-  expect(SCENARIOS.flatMap(({ needs = [] }) => needs).filter((need) => capabilities.has(need))).toEqual([]);
+  const broker = new NatsBroker({ url: "ws://127.0.0.1" });
+  const has = (need) => broker.capabilities.has(need) || need in broker.queue("unused", LONG);
+  expect(SCENARIOS.flatMap(({ needs = [] }) => needs).filter(has)).toEqual([]);
 });
 
 const RUNTIMES = [

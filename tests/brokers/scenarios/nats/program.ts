@@ -16,7 +16,7 @@ const runtime = await import(`../../../../runtimes/${name}/mod.ts`);
 
 async function run(scenario: Scenario) {
   const platform = runtime[`${name}Platform`]();
-  const spec = runtime.chooseBroker(scenario.needsIndex ? `${natsUrl}?index=true` : natsUrl, {});
+  const spec = runtime.chooseBroker(natsUrl, {});
   return await play(scenario, mode, { broker: await runtime.openBroker(spec, platform), platform }, echoUrl);
 }
 

@@ -30,7 +30,7 @@ function load(index: number, env: Env) {
   const { start: _, budget: _budget, log = () => {}, ...worker } = app;
   const options = {
     definition: defineWorker(worker),
-    broker: () => new NatsBroker({ url: env.NATS_URL, ...(scenario.needsIndex && { index: true }) }),
+    broker: () => new NatsBroker({ url: env.NATS_URL }),
     log,
   };
   const consumer = ({ CONSUMER }: Env) =>

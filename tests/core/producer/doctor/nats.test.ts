@@ -18,11 +18,7 @@ test("a hosted account passes, and no stream is left", async () => {
   await leaveScratchBehind(nats.connect());
   const { code, findings } = await runDoctor(["--broker", nats.url]);
   expectProblems(findings);
-  expect([code, checksWith("skipped", findings), await nats.streams()]).toEqual([
-    0,
-    ["wake-ups", "keys", "order", "unique"],
-    [],
-  ]);
+  expect([code, checksWith("skipped", findings), await nats.streams()]).toEqual([0, ["wake-ups"], []]);
 });
 
 test("no stream is left after a stop or a lost reply", async () => {
@@ -36,7 +32,7 @@ test("a Worker passes on the free plan, with a burst of more than 100 requests",
     `${import.meta.dir}/../../../../examples/workers_nats/worker.ts`,
     1,
     { bindings: { EDDY_BROKER: nats.url }, flags: ["nodejs_compat"] },
-    ["wake-ups", "keys", "order", "unique"],
+    ["wake-ups"],
   );
   expect(findings.find(({ check }) => check === "burst")?.message).toStartWith("120 ");
   expect((await nats.streams()).filter(({ config }) => config.name.includes("doctor"))).toEqual([]);
@@ -96,6 +92,9 @@ test("a user's stream that is nearly full, and expires jobs", async () => {
     await examine(nats.connect()),
     /^warning capacity: .*EDDY_JOBS_emails.*--max-bytes/,
     // The account has no room for the scratch queue's third stream.
+    /^warning keys: .*refused.*max_streams/,
+    /^warning order: .*refused.*max_streams/,
+    /^warning unique: .*refused.*max_streams/,
     /^warning rates: .*refused.*max_streams/,
     /^warning workflows: .*refused.*max_streams/,
     /^failed backlog: .*Set max_age to 0/,

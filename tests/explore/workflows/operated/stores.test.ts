@@ -22,15 +22,9 @@ import { type Story, storyOf } from "./story.ts";
 const stories = seedsUpTo(sized(12, 300)).map((seed) => storyOf(seed, IS_OLD_API));
 const onWarning = (): void => {};
 
-/** NATS has no keys. */
-function withoutKeys({ queue, cancelsBy, chain, ...story }: Story): Story {
-  const route = chain?.route.map((name) => (name === "plain-links" ? "links" : name)) ?? [];
-  return {
-    ...story,
-    queue: /keyed|starved/.test(queue) ? "free" : queue,
-    ...(cancelsBy && { cancelsBy: "tag" }),
-    ...(chain && { chain: { ...chain, by: "tag", route } }),
-  };
+/** NATS has no rate for each key. */
+function withoutKeyRates(story: Story): Story {
+  return /keyed|starved/.test(story.queue) ? { ...story, queue: "keyed-unrated" } : story;
 }
 
 async function playOn(connect: () => Broker, isNats = false): Promise<Played[]> {
@@ -39,7 +33,7 @@ async function playOn(connect: () => Broker, isNats = false): Promise<Played[]> 
   const dice = new Dice(1);
   const faults = [...FAULTS];
   let processes = 0;
-  const own = isNats ? stories.map(withoutKeys) : stories;
+  const own = isNats ? stories.map(withoutKeyRates) : stories;
   const crowd = new Crowd(own);
   const played = crowd.play(own, broker, platform);
   await new Hosts({
