@@ -9,7 +9,7 @@
  * - `EDDY_JOBS_emails` is a work queue. It has the jobs, in the subjects below.
  * - `EDDY_DEAD_emails` has the dead letters in `eddy.dead.emails`, with the reason in the header
  *   `Eddy-Error`.
- * - `EDDY_STATE_emails` has records of jobs, results, groups, schedules and the rate, below
+ * - `EDDY_STATE_emails` has records of jobs, results, groups, schedules and limits, below
  *   `eddy.state.emails`. The first feature that needs it creates it.
  *
  * The subjects of `EDDY_JOBS_emails`:
@@ -17,9 +17,10 @@
  * - `eddy.jobs.emails`: ready jobs of normal priority. `….high` and `….low` have those of the other levels.
  * - `….returned.LEVEL`: released jobs, which go before the others of their level.
  * - `….returned.urgent_LEVEL`: jobs that a signal lets past the rate.
- * - `….later.DUE.LEVEL.X`: delayed jobs, each with its own subject. No consumer delivers them.
+ * - `….later.…`: delayed jobs, each with its own subject. No consumer delivers them.
+ * - `….keys.KEY.line`: jobs that wait for their key's turn. No consumer delivers these either.
  * - `….state.paused`: whether the queue is paused.
- * - `….state.clock`: a message to read the server's clock.
+ * - `….state.clock`: a message to read the clock of nats-server 2.9.
  *
  * Ready and released jobs have a durable pull consumer for each level (`eddy_normal`, `eddy_high`, …). The
  * first claim that needs one creates it. The jobs' stream republishes the headers of messages below
@@ -57,9 +58,8 @@
  *   during the shutdown. A few acked messages may stay forever: they count as held, and nobody gets them.
  *   nats-server 2.10 can also forget a stream's last sequence. See `skipped_jobs.ts`.
  * - *Ids.* The server forgets an id `dedupeWindowMs` after the enqueue, even if the job still waits or runs.
- *   So an id of your own with a longer delay is refused. A retry or a full queue can still make a job wait
- *   longer than that. Only a tracked job keeps its id, through its record. All programs share one window: see
- *   `dedupe_window.ts`.
+ *   Only a tracked job keeps its id, through its record, so a delayed job with an id of your own is tracked.
+ *   All programs share one window: see `dedupe_window.ts`.
  * - *Restarted servers.* They know only the ids of messages that still exist. So a job with the id of a
  *   finished one can be enqueued again. The server has the ids of all jobs of the last `dedupeWindowMs` in
  *   memory.
@@ -67,13 +67,12 @@
  * - *Searches.* The server cannot search, so Eddy reads every message of the state.
  * - *Sources.* Workers need no right to read the source's stream, so `oldestAt` does not count its jobs.
  *
- * Every worker lists the delayed jobs when it connects, with about 60 bytes for each.
- *
  * ## The code
  *
  * A job passes through `enqueue.ts`, `claim.ts` with `pull.ts`, `leases.ts`, and `settle.ts`. `link.ts` finds
  * a server, and `session.ts` is one connection to it. `provisioning.ts` creates and checks streams.
- * `tracking/`, `schedules/` and `limits/` build on the compare-and-set of `state/`.
+ * `survey.ts` and `contents.ts` find the work without listing all that waits. `tracking/`, `schedules/`,
+ * `limits/`, `running/`, `keys/` and `unique/` build on the compare-and-set of `state/`.
  *
  * Requests use the core API of nats.ws. Its JetStream client gives each request a timer of its own, and
  * neither repeats one during an election nor waits for a duplicate that is not committed yet.

@@ -371,6 +371,7 @@ function denial(verb: string, { operation, subject }: Denied, inbox: string): Br
     : subject
         .replace(/^(\$JS\.ACK(?:\.[^.]+\.[^.]+){1,2})(?:\.\d+){5}.*/, "$1.>")
         .replace(/^([^.]+\.state\.[^.]+)\..*/, "$1.>")
+        .replace(/^([^.]+\.jobs\.[^.]+\.(?:keys|later))\..*/, "$1.>")
         .slice(0, 200);
   const text = `The server does not permit this user to ${what} ${which}. Give it that permission`;
   return new BrokerRefusedError("nats", verb, text);

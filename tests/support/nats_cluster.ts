@@ -24,8 +24,10 @@ interface Link {
 export class NatsCluster {
   readonly nodes: readonly NatsServer[];
   readonly #links: readonly Link[];
+  readonly #deadEnd: { stop(): void };
 
-  private constructor(nodes: readonly NatsServer[], links: readonly Link[]) {
+  private constructor(nodes: readonly NatsServer[], links: readonly Link[], deadEnd: { stop(): void }) {
+    this.#deadEnd = deadEnd;
     this.nodes = nodes;
     this.#links = links;
   }
@@ -40,6 +42,11 @@ export class NatsCluster {
         if (to !== from) links.push({ ends: [from, to], tcp: await TcpLink.start(() => port) });
       }
     }
+    const deadEnd = Bun.listen({
+      hostname: "127.0.0.1",
+      port: 0,
+      socket: { open: (one) => void one.end(), data() {} },
+    });
     const nodes = await Promise.all(
       ports.map((port, index) => {
         const routes = links
@@ -48,13 +55,13 @@ export class NatsCluster {
         return startNats({
           version,
           name: `node-${index}`,
-          // Nodes also connect to the addresses that others advertise. Port 1 refuses them, so the links stay
+          // Nodes also connect to the addresses that others advertise. This one hangs up, so the links stay
           // the only way.
           config: `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, advertise: "127.0.0.1:${canBeCut ? 1 : port}", routes: [${routes}] }`,
         });
       }),
     );
-    const cluster = new NatsCluster(nodes, links);
+    const cluster = new NatsCluster(nodes, links, deadEnd);
     await cluster.ready();
     return cluster;
   }
@@ -180,6 +187,7 @@ export class NatsCluster {
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.stop()));
     await Promise.all(this.#links.map(({ tcp }) => tcp.stop()));
+    this.#deadEnd.stop();
   }
 }
 

@@ -18,7 +18,7 @@ async function work(queue: BrokerQueue) {
       (got) => got.length > 0,
     );
   await queue.open();
-  await put(queue, "a");
+  await put(queue, job("a", { key: "k" }));
   await settle(queue, await next(), { ...DEAD, saved: "x".repeat(1_100_000) });
   await queue.runNow!("a");
   await queue.signal!("a", "x", "1");
