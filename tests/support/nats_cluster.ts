@@ -57,7 +57,7 @@ export class NatsCluster {
           name: `node-${index}`,
           // Nodes also connect to the addresses that others advertise. This one hangs up, so the links stay
           // the only way.
-          config: `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, advertise: "127.0.0.1:${canBeCut ? 1 : port}", routes: [${routes}] }`,
+          config: `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, advertise: "127.0.0.1:${canBeCut ? deadEnd.port : port}", routes: [${routes}] }`,
         });
       }),
     );
