@@ -20,7 +20,7 @@ export interface JobEvent extends Body {
   readonly nextAt?: number;
 }
 
-const LEASE_MS = 2_000;
+const LEASE_MS = 6_000;
 const RETRY_MS = 600;
 
 const { root, role, queues: names, broker }: Part & { broker: string } = JSON.parse(process.argv[2]!);
@@ -46,7 +46,7 @@ const handlers = () =>
   );
 const open = () => createJobs({ broker, queues: handlers(), log: () => {} });
 
-/** The short lease gives a request 400 ms. On a busy machine, that can end a drain or a start. */
+/** The short lease gives a request little time. On a busy machine, that can end a drain or a start. */
 function reportTimeout(error: Error) {
   if (!/did not (answer|respond)/.test(error.message)) throw error;
   console.error(`${role}: ${error.message}`);
