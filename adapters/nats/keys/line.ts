@@ -121,7 +121,10 @@ export async function someWaitingKeys(queue: NatsQueueState, api: JetStreamApi):
   const { names, options } = queue;
   // The report of a job that comes after the read sets this again.
   queue.mayHaveLines = false;
-  const [oldest] = await readLine(names, api);
+  const [oldest] = await readLine(names, api).catch((error) => {
+    queue.mayHaveLines = true;
+    throw error;
+  });
   if (oldest === undefined) return [];
   queue.mayHaveLines = true;
   const { state } = await queue.describe(api);

@@ -78,22 +78,25 @@ export class Holding {
   /**
    * Takes over a job's record, if it has one. Earlier deliveries can then save nothing more.
    *
-   * @returns false if the message is stale. Its pending verdict is carried out, and the caller acks it.
+   * @returns false if the message is stale or overtaken. The caller releases it, which acks a stale one.
    */
   async admit(api: JetStreamApi, message: PulledJob): Promise<boolean> {
     const { store } = this.#queue;
     const key = jobRecordKey(identifyDelivered(message));
     const read = (): Promise<JobEntry | undefined> => store.read(api, key);
     const isPlain = message.envelope.turn === undefined;
-    const known = await (isPlain ? store.ifPermitted(api, read) : read());
+    const known = await (isPlain
+      ? store.ifPermitted(api, read)
+      : Promise.all([read(), store.ensure(api)]).then(([entry]) => entry));
     if (known !== undefined || !isPlain) {
       const hold = this.#holdOf(message);
       const entry = (await store.update(
         api,
         key,
-        (stored) => takenOver(stored, hold, message),
+        (stored) => (this.#isOvertaken(message, stored) ? undefined : takenOver(stored, hold, message)),
         known ?? null,
       )) as JobEntry;
+      if (this.#isOvertaken(message, entry.value)) return false;
       if (entry.value.holder !== hold.holder || entry.value.state !== "held") {
         await this.#letGo(api, hold, entry, { body: message.body });
         return false;
@@ -188,9 +191,21 @@ export class Holding {
     }
     if (isUnseen) return { result: "unseen", mustAck: false };
     hold.hasCommitted ||= isOurs;
-    const isStale = withMessage(entry.value, identity) === undefined;
+    const isStale =
+      withMessage(entry.value, identity) === undefined && !this.#isOvertaken(message, entry.value);
     if (isStale) await this.#letGo(api, hold, entry, { body: message.body, isNew });
     return { result: hold.hasCommitted ? "done" : "lost", mustAck: isStale };
+  }
+
+  /** True if this worker has stalled for a lease, so that the record's holder may be a later delivery. */
+  #isOvertaken(message: PulledJob, record: JobRecord | undefined): boolean {
+    const { holder, identity } = this.#holdOf(message);
+    return (
+      (record?.state === "held" || isStopping(record)) &&
+      record?.holder !== holder &&
+      isSameLocation(record?.message, identity.location) &&
+      this.#queue.now() >= message.sentAt + this.#queue.leaseMs
+    );
   }
 
   /** Carries out the record of a message that is about to be acked. That ends a cancelled job's turn. */

@@ -122,7 +122,7 @@ export class UniqueIds {
     if (jobs.length > 0) await store.catchUp(api);
     const reading = jobs.map(async ({ uid }) => {
       let entry = await store.read<JobRecord>(api, jobRecordKey({ id, uid }));
-      if (entry && isWaiting(entry.value) && (await this.#records.lacksMessage(api, entry.value))) {
+      if (entry && (await this.#records.lacksMessage(api, entry.value))) {
         const later = await store.read<JobRecord>(api, entry.key);
         entry = later?.revision === entry.revision ? undefined : later;
       }
