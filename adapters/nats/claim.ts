@@ -242,7 +242,7 @@ export class NatsClaim extends Chained implements PullOwner {
       Math.max(0, (await places.take(api, request.leaseId, earlier.length + more)) - earlier.length);
     // With a backlog, all workers would pull for the same place. An idle worker takes none while it waits.
     const takesFirst = places.isOn && !this.isMove && admission.expectsJobs && admission.room.jobs > 0;
-    if (places.isOn) places.taken.keepFresh(session, this.timeoutMs);
+    if (places.isOn && !this.isMove) await places.refresh(api);
     if (!this.isMove) max = takesFirst ? await take(max) : Math.min(max, places.room.jobs);
     this.#isPolling = true;
     try {

@@ -12,6 +12,7 @@ import type { JetStreamApi } from "../api.ts";
 import type { NatsLease } from "../leases.ts";
 import { type LedgerRoom, UNLIMITED } from "../limits/ledger.ts";
 import type { ThrottledQueue } from "../limits/throttle.ts";
+import type { NatsSession } from "../session.ts";
 import { CombinedChanges } from "../state/combined.ts";
 import { Watched } from "../state/watched.ts";
 
@@ -31,6 +32,7 @@ export class Places {
   readonly #changes = new CombinedChanges<Taken>();
   /** The most places that each lease of this connection may have. A write that failed may have been stored. */
   readonly #own = new Map<string, number>();
+  #readOver: NatsSession | undefined;
 
   constructor(queue: LimitedQueue, changed: () => void) {
     this.#queue = queue;
@@ -52,6 +54,14 @@ export class Places {
     const jobs = this.#roomBeside(live);
     const waitMs = Math.min(...live.map(({ until }) => until)) - this.#queue.throttle.now().earliest;
     return { jobs, waitMs: jobs > 0 ? 0 : Math.max(1, waitMs) };
+  }
+
+  /** Brings `room` up to date. A claim that pulls too many jobs has to release them, out of their order. */
+  async refresh(api: JetStreamApi): Promise<void> {
+    const mustRead = this.taken.isStale || this.#readOver !== api.session;
+    await Promise.all([mustRead && this.taken.read(api), this.#queue.needClock(api)]);
+    this.#readOver = api.session;
+    this.taken.keepFresh(api.session, api.timeoutMs);
   }
 
   /** Gives the lease of a claim up to `wanted` places in all. Returns how many it has. */

@@ -73,8 +73,12 @@ export class NatsSingleJobs {
     const found = await lookup.find(api, id, only);
     if (found === undefined) {
       // This may repeat a cancel that failed halfway.
-      for (const entry of await records.withId(api, id))
-        if (entry.value.state === "cancelled") await records.finish(api, entry);
+      for (const entry of await records.withId(api, id)) {
+        if (entry.value.state !== "cancelled") continue;
+        await records.finish(api, entry);
+        if (!only && hasOwnId(entry.value.uid))
+          await freeIds(queue, api, [{ id, messages: trailOf(entry.value) }]);
+      }
       return undefined;
     }
     let { state } = found;

@@ -19,7 +19,7 @@ import { UNIQUE, type UniqueIds } from "../unique/unique_ids.ts";
 import { walk } from "../walk.ts";
 import { GROUP, type GroupState, type Groups } from "./groups.ts";
 import type { Lookup } from "./lookup.ts";
-import { cancelled, hasEnded, isTracked, JOB, onlyKeepsSignals } from "./record.ts";
+import { cancelled, hasEnded, isPending, isTracked, JOB, onlyKeepsSignals } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
 import { SWEEP_CURSOR_KEY, type SweepCursor } from "./revived.ts";
@@ -30,7 +30,7 @@ const EVERY_MS = 60_000;
 /** The cursor then starts over, to remove the records whose jobs have vanished since their visit. */
 const ROUND_MS = 7 * 86_400_000;
 /** How long a closing connection lets a sweep go on. Otherwise short drains would never finish one. */
-const CLOSING_MS = 500;
+const CLOSING_MS = 1_500;
 
 interface SweeperDeps {
   readonly queue: NatsQueueState;
@@ -155,7 +155,7 @@ export class Sweeper {
     };
     if (!wasVisited) {
       await Promise.all(former.map(discard));
-      await records.finish(api, entry);
+      if (record.state !== "done" || isPending(record)) await records.finish(api, entry);
     }
     if (hasEnded(record)) {
       // A killed server may have forgotten the ack. Without the tombstone, the job would begin again.
