@@ -23,7 +23,7 @@ describe.each(sampleOf("nats").map(([commit]) => commit))("%s", (commit) => {
   });
   afterAll(() => folder[Symbol.dispose]());
 
-  test("its waiting jobs use today's features, and its streams keep their configurations", async () => {
+  test("its waiting jobs use today's features, and its streams only gain two subjects", async () => {
     await using nats = await startNatsAccount({ config: "" });
     await using old = await open(folder.root, nats.url);
     await using today = await open(ROOT, nats.url);
@@ -36,6 +36,8 @@ describe.each(sampleOf("nats").map(([commit]) => commit))("%s", (commit) => {
     await enqueue("delayed", 500_000);
     const configs = async () => (await nats.streams()).map(({ config }) => config);
     const before = await configs();
+    const { subjects } = before.find(({ name }) => name === "EDDY_JOBS_orders");
+    subjects.push("eddy.jobs.orders.later.*.*.*.>", "eddy.jobs.orders.keys.*.line");
 
     const charged: string[] = [];
     const others: string[] = [];

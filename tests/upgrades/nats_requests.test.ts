@@ -1,5 +1,5 @@
 // needs: nats, history
-/** Plain jobs send the same messages as in the release whose NATS adapter had only those. */
+/** Plain jobs send no more messages than in the release whose NATS adapter had only those. */
 import { expect, test } from "bun:test";
 import { ACK, DEAD, job, leaseId, put, RELEASE, settle } from "../../adapters/conformance/steps.ts";
 import type { Broker, Verdict } from "../../src/broker.ts";
@@ -42,7 +42,7 @@ async function requestsOf(root: string) {
   }
   await broker.close();
   const subjects = [...sent.matchAll(/^H?PUB (\S+)/gm)].map(([, subject = ""]) =>
-    subject.replace(/\d+/g, "N"),
+    subject.replace(/\d+/g, "N").replace(/\.later\..+\.later\./, ".later."),
   );
   return subjects.filter((subject) => !POLLS.test(subject));
 }
@@ -51,5 +51,7 @@ test("jobs that are renewed, acked, retried, delayed, released and dead-lettered
   using release = unpack("e183adf3");
   const before = await requestsOf(release.root);
   expect(before.length).toBeGreaterThan(20);
-  expect(await requestsOf(ROOT)).toEqual(before);
+  // The release needed two messages to read the server's clock.
+  const clock = before.indexOf("eddy.jobs.queue-N.state.clock");
+  expect(await requestsOf(ROOT)).toEqual(before.toSpliced(clock, 2));
 });

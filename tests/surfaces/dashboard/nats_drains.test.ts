@@ -7,7 +7,7 @@ import { click, sees, textsOf } from "./reading.ts";
 
 const nats = natsForFile();
 
-test("the Drains page says that NATS keeps no history, and only the limits that it has are offered", async () => {
+test("the Drains page says that NATS keeps no history, and a rate for each key is refused by name", async () => {
   await using stack = new AsyncDisposableStack();
   const app = createJobs({ queues: [queue("mails").handle(() => {})], broker: nats.server.url });
   stack.defer(() => app.close());
@@ -28,5 +28,14 @@ test("the Drains page says that NATS keeps no history, and only the limits that 
   await click(page, "mails");
   await click(page, "Limits");
   await page.waitForSelector("dialog input");
-  expect(await page.$$eval("dialog input", (all) => all.map(({ name }) => name))).toEqual(["jobs"]);
+  expect(await page.$$eval("dialog input", (all) => all.map(({ name }) => name))).toEqual([
+    "running",
+    "jobs",
+    "key-running",
+    "key-jobs",
+    "ordered",
+  ]);
+  await page.type("dialog input[name=key-jobs]", "5");
+  await click(page, "Set limits");
+  await sees(page, "perKey.rate");
 }, 180_000);
