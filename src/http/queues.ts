@@ -9,7 +9,7 @@ import * as v from "valibot";
 import type { BrokerQueue, JobState, QueueSizes } from "../broker.ts";
 import { LIMIT_DURATIONS } from "../define/handler_durations.ts";
 import { KEY_LIMIT, LIMITS } from "../define/options.ts";
-import { BrokerError, NotSupportedError } from "../errors.ts";
+import { BrokerError, InvalidOptionError, NotSupportedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { ID, mustSupport } from "../job/enqueue/new_jobs.ts";
 import { limitedKeys, limitKey } from "../job/key_limits.ts";
@@ -283,7 +283,10 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     if (rules.running ?? rules.rate) mustSupport(registry.broker, "rate", "running or rate", purpose);
     if (rules.running) mustSupport(registry.broker, "limits", "running", purpose);
     if (rules.perKey !== undefined) mustSupport(registry.broker, "keys", "perKey", purpose);
-    await registry.setRules(name, rules);
+    await registry.setRules(name, rules).catch((error: unknown) => {
+      // The rules are valid, so this broker lacks one of them.
+      throw error instanceof InvalidOptionError ? new NotSupportedError(error.message) : error;
+    });
     return c.json({ queue: name, rules });
   });
 
