@@ -41,8 +41,8 @@ export const NATS_SCENARIOS: readonly Scenario[] = [
   {
     name: "ids with spaces, dots and wildcards work for steps and follow-ups",
     app: ({ record }) => {
-      const logins = queue("logins");
-      const greetings = queue("greetings");
+      const logins = queue("wild-logins");
+      const greetings = queue("wild-greetings");
       return {
         queues: [
           logins.handle((job) => job.enqueue(greetings, job.id, { id: "Müller 😀 a.*.>", delay: "0.05 s" })),
