@@ -150,9 +150,9 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
   };
 }
 
-/** Shows the subject of a source's message in a header. Characters outside ASCII are percent-encoded. */
+/** Shows the subject of a source's message in a header. It encodes `%` and characters outside ASCII. */
 export function withSubject(envelope: Envelope, subject: string): Envelope {
-  const value = subject.replace(/[^ -~]+/g, encodeURIComponent);
+  const value = subject.replace(/%|[^ -~]+/g, encodeURIComponent);
   return { ...envelope, headers: { ...envelope.headers, "source-subject": value } };
 }
 

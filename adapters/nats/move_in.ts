@@ -1,5 +1,5 @@
 /**
- * Takes in the jobs of another queue, with records for those that have saved work or relatives.
+ * Takes in the jobs of another queue, with records for those that need one.
  *
  * @module
  */
@@ -20,16 +20,18 @@ import type { JobEntry } from "./tracking/records.ts";
 import type { Tracking } from "./tracking/tracking.ts";
 
 export async function moveIn(
-  { queue, provisioning, results, turns, uniqueIds }: Tracking,
+  { queue, intake, results, turns, uniqueIds }: Tracking,
   api: JetStreamApi,
   { id, jobs }: MovedBatch,
 ): Promise<number> {
   const { names, store, clock } = queue;
   if (jobs.some((job) => job.dueAt !== undefined))
     await queue.readClock(api.session, api.verb, api.timeoutMs);
-  if (jobs.some(({ key }) => key)) await provisioning.addSubjects(api);
+  // A reminder moves also where it can get no record, however long its delay is.
+  const asNew = jobs.map((job) => ({ ...job, saved: undefined, delayMs: job.dueAt === undefined ? 0 : 1 }));
+  const hasState = await intake.ensureStreams(api, asNew);
   const now = clock.latest(queue.now());
-  const entries = await allEnded(jobs.map((job, at) => prepare(queue, api, job, `${id}/${at}`)));
+  const entries = await allEnded(jobs.map((job, at) => prepare(queue, api, job, `${id}/${at}`, hasState)));
   const older = await allEnded(jobs.map((job) => (job.dedupe ? results.entriesOf(api, job.id) : [])));
   const arriving = jobs.map(async (job, at) => {
     const entry = entries[at];
@@ -66,9 +68,11 @@ async function prepare(
   api: JetStreamApi,
   job: MovedJob,
   name: string,
+  hasState: boolean,
 ): Promise<JobEntry | undefined> {
   const { saved, signals, wait, key, unique } = job;
-  if (!options.index && isPlainText(saved) && !(signals ?? wait ?? key ?? unique) && !hasTies(job))
+  const isFindable = options.index || (hasState && job.dedupe && job.dueAt !== undefined);
+  if (!isFindable && isPlainText(saved) && !(signals ?? wait ?? key ?? unique) && !hasTies(job))
     return undefined;
   const first = untracked({ ...job, uid: newUid(hashOf(name), job.dedupe) });
   const awaited = job.diedAt === undefined ? wait?.names : undefined;

@@ -8,6 +8,7 @@
  * @module
  */
 
+import { limitsRunning } from "../port/rules.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
 import { isAlone, isDoneAlone } from "./last_chances.ts";
 import { ABORT_SHARE, claimWaitMs, LATE_RENEWAL_SHARE } from "./lease_times.ts";
@@ -358,6 +359,9 @@ function patientUntil(queue: QueueState, since: number): number {
     if (phase === "running" && isShortOfRequests(queue)) return NEVER;
   }
   if (phase !== "running" || !comesMore || worker.idleLastChances > 0) return AT_ONCE;
+  // Under a limit, a free slot may get its next job only after these verdicts. No claim can take them along.
+  if (!can.exchanges && queue.freeSlots > 0 && limitsRunning(options.settings.rules))
+    return since + Math.min(SOON_MS, options.settleWithinMs);
   if (isBusy || can.exchanges) return since + options.settleWithinMs;
   // The claim in flight may wait at the broker for long. After a full claim, its reply probably comes soon.
   return claimSize.lastFull && queue.verdicts.length <= FEW_VERDICTS ? since + SOON_MS : AT_ONCE;

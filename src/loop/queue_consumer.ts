@@ -16,6 +16,7 @@ import {
 } from "../errors.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { limitsRunning } from "../port/rules.ts";
 import { asError, brokerBackoffMs } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { type Action, decide, type PlannedClaim } from "./decide.ts";
@@ -281,10 +282,13 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const isMeasure = claim === undefined ? verdicts.length > 0 && !state.can.exchanges : claim.waitMs === 0;
     if (isMeasure) state.claimSize.tookRoundTrip(now - sentAt);
     if (request.abandon !== undefined) state.unansweredClaim = undefined;
-    const { running, perKey } = state.options.settings.rules ?? {};
     if (claim && reply.claimed) this.#claimed(claim, reply.claimed, sentAt, now);
     // The verdicts may have let other jobs past the queue's limits.
-    else if (verdicts.length > 0 && state.worker.isDrain && (state.can.exchanges || running || perKey))
+    else if (
+      verdicts.length > 0 &&
+      state.worker.isDrain &&
+      (state.can.exchanges || limitsRunning(state.options.settings.rules))
+    )
       state.pollNow();
     this.#deps.changed();
   }

@@ -66,6 +66,11 @@ export interface KeyLimitMethods {
   limitedKeys?(): Promise<readonly LimitedKey[]>;
 }
 
+/** True if one job's end may let another start. */
+export function limitsRunning(rules: QueueRules | undefined): boolean {
+  return (rules?.running ?? rules?.perKey) !== undefined;
+}
+
 /** True if the queue or its keys have a rate. */
 export function hasRate(rules: QueueRules | undefined): boolean {
   return (rules?.rate ?? rules?.perKey?.rate) !== undefined;

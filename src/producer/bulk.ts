@@ -156,6 +156,8 @@ async function cancelWhenDone(
   return changed;
 }
 
+const CANCELS_AT_ONCE = 16;
+
 async function actOnFirst(
   search: Search,
   target: ControlTarget,
@@ -173,11 +175,18 @@ async function actOnFirst(
   const { cancellation, heldSince = Infinity } = search;
   cancellation.isUnsure ||= jobs.some(({ enqueuedAt }) => enqueuedAt >= heldSince);
   const refused: BulkRefusal[] = [];
-  // Cancelling the first job of a key would let the second one run.
-  for (const job of state === "dead" ? jobs : jobs.reverse()) {
+  const act = async (job: PeekedJob): Promise<void> => {
     const reason = await change(search, target, job);
     if (reason !== undefined) refused.push({ queue: target.queue.name, id: shownId(job.id), reason });
-  }
+  };
+  // Without `atomic`, a cancel takes many round trips. The jobs behind the first one share them.
+  const isShared = state !== "dead" && target.isWorkflow === false && !supports(target.broker, "atomic");
+  // Cancelling the first job of a key would let the second one run.
+  const left = state === "dead" ? [...jobs] : jobs.toReversed();
+  while (left.length > 0)
+    await Promise.all(
+      left.splice(0, isShared ? Math.min(CANCELS_AT_ONCE, left.length - 1) || 1 : 1).map(act),
+    );
   return { changed: jobs.length - refused.length, refused };
 }
 

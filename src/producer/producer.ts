@@ -78,6 +78,9 @@ import {
   redriveQueue,
 } from "./whole_queues.ts";
 
+/** Without `atomic`, keys and `unique` take many round trips. One request has time for this many jobs. */
+const MAX_IN_STEPS = 120;
+
 export interface ProducerDeps {
   readonly broker: Broker;
   readonly platform: Platform;
@@ -533,9 +536,11 @@ export class Producer {
     const sizesWithGroup = jobs.map(
       (job, index) => (sizes[index] as number) + jobSize(job) - job.body.length,
     );
+    const takesSteps = !supports(this.#broker, "atomic") && jobs.some(({ key, unique }) => key ?? unique);
+    const most = takesSteps ? Math.min(maxEnqueue, MAX_IN_STEPS) : maxEnqueue;
     const done: Enqueued[] = [];
     while (done.length < jobs.length) {
-      const { chunk, bytes } = nextChunk(jobs, sizesWithGroup, done.length, maxEnqueue);
+      const { chunk, bytes } = nextChunk(jobs, sizesWithGroup, done.length, most);
       const name = requestId === undefined ? undefined : `${requestId}:${done.length}`;
       const sent = await this.#sendChunk(queue, chunk, bytes, name, mayBePartial);
       if ("error" in sent) throw failure(queue.name, sent, done.length, chunk.length, jobs.length);

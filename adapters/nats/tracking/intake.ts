@@ -88,7 +88,7 @@ export class Intake {
     mayPublish?: () => Promise<void>,
   ): Promise<readonly Enqueued[]> {
     const { provisioning, takenIds, turns, uniqueIds } = this.#deps;
-    const hasState = await this.#ensureStreams(
+    const hasState = await this.ensureStreams(
       api,
       sent.map(({ job }) => job),
     );
@@ -157,7 +157,7 @@ export class Intake {
    * Reports a missing permission or a limit of streams before a job is stored. Returns true if jobs can get
    * records. A reminder can do without one while the server remembers its id.
    */
-  async #ensureStreams(api: JetStreamApi, jobs: readonly NewJob[]): Promise<boolean> {
+  async ensureStreams(api: JetStreamApi, jobs: readonly NewJob[]): Promise<boolean> {
     const { queue, provisioning } = this.#deps;
     const isNeeded = jobs.some(
       (job) => this.#tracks(job) || (job.dedupe && job.delayMs > queue.dedupeWindowMs),

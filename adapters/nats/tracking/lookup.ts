@@ -31,6 +31,11 @@ type FoundNatsJob = { readonly state: JobState } & (
   | { readonly kind: "done"; readonly job: PeekedJob }
 );
 
+/** True for the lookups of `maxDelay` and of a schedule that skips overlaps. Their jobs all have records. */
+function needsNoScan(id: string, states: readonly JobState[]): boolean {
+  return states.join() === (OCCURRENCE.test(id) ? "held,ready,delayed" : "delayed,ready");
+}
+
 export class Lookup {
   readonly #queue: NatsQueueState;
   readonly #records: JobRecords;
@@ -106,9 +111,7 @@ export class Lookup {
     const tracked = (state: JobState): FoundNatsJob | undefined =>
       states.includes(state) ? all.find((one) => one?.state === state) : undefined;
     const unfinished = UNFINISHED.map(tracked).find(Boolean);
-    // A schedule that skips overlaps asks like this, and its occurrences have records.
-    const isForOverlap = OCCURRENCE.test(id) && states.join() === "held,ready,delayed";
-    if (unfinished !== undefined || isForOverlap) return unfinished;
+    if (unfinished !== undefined || needsNoScan(id, states)) return unfinished;
 
     const [kept, group] = await Promise.all([
       this.#results.find(api, id),

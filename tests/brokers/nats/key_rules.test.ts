@@ -65,3 +65,38 @@ test("the undo of a cancelled run passes the queue's rate, and the jobs in its k
   await jobs.drain();
   expect(undone).toEqual(["a"]);
 });
+
+test("a key's next job does not wait for the ack of a slow job beside it", async () => {
+  const last = Promise.withResolvers();
+  const options = {
+    concurrency: 3,
+    lease: "1h",
+    settleWithinMs: 600_000,
+    limits: { perKey: { ordered: true } },
+  };
+  const work = queue(nats.name()).handle(
+    ({ body }) => (body === 0 ? last.promise : body === 5 && last.resolve()),
+    options,
+  );
+  const { jobs } = meteredApp(nats, [work]);
+  await fill(jobs, work, 6, (n) => ({ body: n, key: n === 0 ? "slow" : "quick" }));
+  expect(await jobs.drain()).toMatchObject({ jobs: 6, acked: 6 });
+});
+
+test("an enqueue does not download the large job that waits before it", async () => {
+  const work = queue(nats.name());
+  await fill(meteredApp(nats).jobs, work, 2, () => ({ body: "x".repeat(300_000), key: "one" }));
+  const { jobs, received } = meteredApp(nats);
+  await jobs.enqueue(work, 1, { key: "one" });
+  expect(received.bytes).toBeLessThan(50_000);
+});
+
+test("a cancel by key ends a long line, and no other key's job", async () => {
+  const ran = [];
+  const work = queue(nats.name()).handle((job) => void ran.push(job.body));
+  const { jobs } = meteredApp(nats, [work]);
+  await fill(jobs, work, 151, (n) => ({ body: n, key: n === 70 ? "stays" : "leaves" }));
+  expect(await jobs.bulk("cancel", { key: "leaves" })).toMatchObject({ changed: 150, refused: [] });
+  await jobs.drain();
+  expect(ran).toEqual([70]);
+});

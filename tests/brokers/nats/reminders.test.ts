@@ -44,7 +44,7 @@ test("a cancel of an unknown id reads no reminder, and still notices a plain job
     await expect(jobs.cancel(reminders, id)).rejects.toThrow("no record of it");
 });
 
-test("a schedule skips overlaps beside more jobs than a search would read", async () => {
+test("`maxDelay` works and a schedule skips overlaps beside more jobs than a search would read", async () => {
   let [running, most, ended] = [0, 0, 0];
   const errors = [];
   const reports = queue(nats.name()).handle(
@@ -61,6 +61,7 @@ test("a schedule skips overlaps beside more jobs than a search would read", asyn
   };
   const apps = [1, 2].map(() => meteredApp(nats, [reports], more).jobs);
   await fill(apps[0], reports, 10_200, (n) => ({ body: n, delay: "1d" }));
+  await apps[0].enqueue(reports, 1, { id: "debounced", unique: "latest", delay: "1d", maxDelay: "2d" });
   for (const jobs of apps) await jobs.start();
   await eventually(
     () => ended,
@@ -68,4 +69,13 @@ test("a schedule skips overlaps beside more jobs than a search would read", asyn
   );
   for (const jobs of apps) await jobs.close();
   expect([most, errors]).toEqual([1, []]);
+});
+
+test("a reminder that has moved in is cancelled and keeps out its duplicate", async () => {
+  const [from, to] = [queue(nats.name()), queue(nats.name())];
+  const { jobs } = meteredApp(nats);
+  await jobs.enqueue(from, 1, { id: "r", delay: "1d" });
+  await (await nats.open(to.name)).moveIn(await (await nats.open(from.name)).moveOut(10));
+  expect((await jobs.enqueue(to, 2, { id: "r", delay: "1d" })).duplicate).toBe(true);
+  expect(await jobs.cancel(to, "r")).toBe("delayed");
 });

@@ -11,7 +11,7 @@ test.each([1, 1_000])(
     await nats.operator.api(`STREAM.CREATE.${name}`, { name, subjects: [`${name}.>`] });
     const config = { durable_name: "eddy", ack_policy: "explicit", max_ack_pending };
     await nats.operator.api(`CONSUMER.DURABLE.CREATE.${name}.eddy`, { stream_name: name, config });
-    await nats.operator.nc.request(`${name}.mail.Zürich`, "1");
+    await nats.operator.nc.request(`${name}.5%.Zürich`, "1");
     const [seen, warnings] = [[], []];
     const work = queue(name).handle((job) => {
       if (seen.push(job.headers["source-subject"]) < 3) job.retry({ delay: 10 * (job.attempt - 1) });
@@ -22,7 +22,7 @@ test.each([1, 1_000])(
       broker: () => nats.connect({ sources, onWarning: (text) => warnings.push(text) }),
     });
     await jobs.drain();
-    expect(seen).toEqual(Array(3).fill(`${name}.mail.Z%C3%BCrich`));
+    expect(seen).toEqual(Array(3).fill(`${name}.5%25.Z%C3%BCrich`));
     expect(warnings).toEqual(
       max_ack_pending === 1 ? [expect.stringContaining("later jobs overtake it")] : [],
     );
