@@ -68,6 +68,10 @@ export async function countDue(
 ): Promise<number> {
   const due = later.filter(({ dueAt }) => dueAt <= at);
   if (Math.min(...listedUntil) > at) return due.length;
+  if (!hasQuickFilters(api)) {
+    const all = await api.subjects(jobs, `${subject}.later.>`);
+    return earliestFirst([...all.keys()]).filter(({ dueAt }) => dueAt <= at).length;
+  }
   const short = due.filter((job) => job.subject.lastIndexOf(".later.") === subject.length);
   const counting = periodsBefore(at + 1).map((digits) =>
     api.countSubjects(jobs, subject + periodTails(digits)),
@@ -81,8 +85,7 @@ async function listSorted(
   most: number,
 ): Promise<{ subjects: string[]; listedUntil: PerLevel<number> }> {
   const { names, subjectCount } = queue;
-  // Before 2.10, each filter makes the server read all subjects.
-  const isSortable = subjectCount <= SORTABLE_SUBJECTS || api.session.isOlderThan("2.10");
+  const isSortable = subjectCount <= SORTABLE_SUBJECTS || !hasQuickFilters(api);
   const until = isSortable ? Infinity : (Math.ceil((await queue.serverNow(api)) / SOON_MS) + 1) * SOON_MS;
   const listedUntil: PerLevel<number> = [until, until, until];
   const listing = (isSortable ? [[]] : periodsBefore(until)).map(async (digits) => {
@@ -100,6 +103,11 @@ async function listSorted(
     );
   });
   return { subjects: (await Promise.all(listing)).flat(2), listedUntil };
+}
+
+/** Before 2.10, each filter makes the server read all subjects. */
+function hasQuickFilters({ session }: JetStreamApi): boolean {
+  return !session.isOlderThan("2.10");
 }
 
 function earliestFirst(subjects: readonly string[]): DelayedJob[] {
