@@ -183,9 +183,7 @@ export class NatsClaims {
       const api = await queue.api("claim", claim.timeoutMs / 4);
       return (await allEnded([...keys].map((key) => turns.advance(api, { key, count })))).includes(true);
     };
-    const hasMore = await (keys.size > 0 ? advanceAll() : turns.repair(claim.timeoutMs / 4)).catch(
-      () => false,
-    );
+    const hasMore = await (keys.size > 0 ? advanceAll() : turns.repair(claim.timeoutMs)).catch(() => false);
     claim.isFull ||= hasMore;
     if (hasMore && room > 0) claim.nextRound();
     return hasMore && room > 0;

@@ -217,7 +217,11 @@ export class KeyTurns {
     if (since + LOST_AFTER_MS > (await this.#queue.serverNow(api)) || (entry && isPending(entry.value)))
       return false;
     const stored = await getMessage(api, names.jobs, { seq: entry?.value.message?.sequence ?? sequence });
-    if (stored && jobRecordKey(identifyStored(names, stored)) === job) return false;
+    if (stored && jobRecordKey(identifyStored(names, stored)) === job) {
+      // A cluster can lose the report of a message, and then no worker would ask for it.
+      if (entry?.value.state !== "held") this.#queue.stored(stored.subject);
+      return false;
+    }
     await store.catchUp(api);
     return (await store.read(api, job))?.revision === entry?.revision;
   }

@@ -6,7 +6,7 @@ import type { BrokerQueue } from "../../../../src/broker.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { LONG, natsForFile } from "../../../support/nats_fixture.ts";
 import { DyingClient } from "../../../support/nats_state.ts";
-import { gated, losing } from "../../../support/nats_tap.ts";
+import { deaf, gated, losing } from "../../../support/nats_tap.ts";
 import { until } from "../../../support/until.ts";
 import { appOn } from "./apps.ts";
 import { LIMITS } from "./judge.ts";
@@ -80,20 +80,44 @@ test.each(["running", "cancelled"])(
   },
 );
 
-test("a worker looks for stuck keys again after a read has failed", async () => {
+/** Returns a queue whose producer has died before its job got a turn. */
+async function withStuckKey() {
   const client = new DyingClient();
   const dying = await nats.open(nats.name(), { openWebSocket: client.openWebSocket }, { rules });
   client.writesLeft = 1;
   expect(await client.survives(put(dying, ...ofKey(key, 1)))).toBe(false);
+  return dying.name;
+}
+
+test("a worker frees a stuck key although a read takes a third of a request's time", async () => {
+  const openWebSocket = gated((text) => Bun.sleep(text.includes(".keys.*.line") ? 1_000 : 0));
+  const worker = await nats.open(await withStuckKey(), { openWebSocket }, { requestTimeoutMs: 3_000 });
+  expect(ids(await next(worker))).toEqual(["a1"]);
+});
+
+test("a worker looks for stuck keys again after a read has failed", async () => {
   let [hasPulled, failures, skippedMs] = [false, 0, 0];
   const isLost = (subject: string) => {
     hasPulled ||= subject.includes("MSG.NEXT");
     return hasPulled && subject.includes("MSG.GET.EDDY_JOBS") && failures++ === 0;
   };
   const openWebSocket = losing(isLost, { error: { code: 500, err_code: 10051, description: "failed" } });
-  const worker = await nats.open(dying.name, { openWebSocket, now: () => performance.now() + skippedMs });
+  const worker = await nats.open(await withStuckKey(), {
+    openWebSocket,
+    now: () => performance.now() + skippedMs,
+  });
   expect([await take(worker), failures]).toEqual([[], 1]);
   skippedMs = 5_000;
+  expect(ids(await next(worker))).toEqual(["a1"]);
+});
+
+test("a key goes on although the report of its retry was lost", async () => {
+  const other = await nats.open(nats.name(), {}, { rules });
+  await put(other, ...ofKey(key, 2));
+  const held = await next(other);
+  const worker = await nats.open(other.name, { openWebSocket: deaf });
+  expect(await take(worker)).toEqual([]);
+  await settle(other, held, { kind: "retry", delayMs: 1 });
   expect(ids(await next(worker))).toEqual(["a1"]);
 });
 
