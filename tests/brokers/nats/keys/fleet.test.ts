@@ -1,0 +1,191 @@
+/** Order and limits among several processes: in calm, and with kills, freezes and changes of leaders. */
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { NatsBroker } from "../../../../adapters/nats/mod.ts";
+import { queue } from "../../../../runtimes/app/mod.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { freePort } from "../../../support/kept_server.ts";
+import { type NatsVersion, startNats } from "../../../support/nats_server.ts";
+import { Operator } from "../../../support/nats_tap.ts";
+import { sized } from "../../../support/sized.ts";
+import { until } from "../../../support/until.ts";
+import { appOn, insist, untilEmpty } from "./apps.ts";
+import { judge, LIMITS, type WorkerNote } from "./judge.ts";
+
+setDefaultTimeout(600_000);
+
+const QUEUES = Object.entries({ ...LIMITS, runs: LIMITS.ordered });
+const PRIORITIES = ["normal", "high", "low"] as const;
+const SEED = Number(process.env.SEED ?? sized(1, Date.now() % 1e6));
+
+type Note = { queue: string } & (WorkerNote | { kind: "effect"; number: number } | { kind: "up" });
+
+async function startServers(stack: AsyncDisposableStack, version: NatsVersion, replicas: number) {
+  const ports = await Promise.all(Array.from({ length: replicas }, () => freePort()));
+  const routes = ports.map((port) => `"nats-route://127.0.0.1:${port}"`);
+  const starting = ports.map(async (port) => {
+    const config = `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, routes: [${routes}] }`;
+    const server = await startNats({ version, name: `node-${port}`, ...(replicas > 1 && { config }) });
+    return stack.adopt(server, () => server.stop()).url;
+  });
+  const url = await Promise.all(starting);
+  const operator = stack.adopt(await Operator.connect(url[0]!), (one) => one.close());
+  const stream = JSON.stringify({ name: "READY", num_replicas: replicas });
+  await until("a stream gets its replicas", () =>
+    operator.nc.request("$JS.API.STREAM.CREATE.READY", stream, { timeout: 1_000 }).then(
+      (reply) => !("error" in reply.json<object>()),
+      () => false,
+    ),
+  );
+  const connect = (...queues: Parameters<typeof appOn>[1][]) =>
+    stack.adopt(appOn(new NatsBroker({ url, replicas, onWarning() {} }), ...queues), (app) => app.close());
+  return { broker: { url, replicas }, operator, connect };
+}
+
+async function startFleet(
+  stack: AsyncDisposableStack,
+  version: NatsVersion,
+  replicas: number,
+  lease: number,
+) {
+  const { broker, operator, connect } = await startServers(stack, version, replicas);
+  const folder = mkdtempSync(join(tmpdir(), "eddy-keys-"));
+  stack.defer(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, "notes");
+  writeFileSync(file, "");
+  // A kill can cut a line short.
+  const notes = (): Note[] =>
+    (readFileSync(file, "utf8").match(/^\{.*\}$/gm) ?? []).map((line) => JSON.parse(line));
+  const spawn = (isDrain = false) => {
+    const settings = JSON.stringify({ file, broker, lease, isDrain });
+    const child = Bun.spawn([process.execPath, join(import.meta.dir, "fleet_worker.ts"), settings], {
+      stdin: "pipe",
+    });
+    return stack.adopt(child, async () => {
+      child.kill("SIGKILL");
+      await child.exited;
+    });
+  };
+  const workers = [spawn()];
+  await until("the queues are open", () => notes().length > 0);
+  workers.push(spawn(), spawn(true));
+  await until("all workers are up", () => notes().length === workers.length);
+  const producer = connect();
+  let count = 0;
+  return {
+    workers,
+    spawn,
+    operator,
+    /** Gives each queue one more job for each of four keys. */
+    async enqueue() {
+      const jobs = [..."abcd"].map((key) => {
+        const body = count++;
+        return { body, key, id: `job-${body}`, priority: PRIORITIES[body % 3]! };
+      });
+      await Promise.all(QUEUES.map(([name]) => insist(() => producer.enqueueMany(queue(name), jobs))));
+    },
+    /** Waits for all jobs, and checks the rules. */
+    async finish() {
+      const effects = () =>
+        notes().flatMap((one) => (one.kind === "effect" ? `${one.queue} ${one.number}` : []));
+      const all = new Set(
+        QUEUES.flatMap(([name]) => Array.from({ length: count }, (_, at) => `${name} ${at}`)),
+      );
+      for (const [name] of QUEUES) expect(await untilEmpty(producer, name)).toMatchObject({ failed: 0 });
+      await eventually(
+        () => [...all.difference(new Set(effects()))],
+        (missing) => missing.length === 0,
+      );
+      for (const [name, limits] of QUEUES) {
+        const { faults, judged } = judge(
+          notes().filter(({ queue }) => queue === name) as WorkerNote[],
+          limits,
+        );
+        expect(faults, `${name}, SEED=${SEED}`).toEqual([]);
+        expect(judged).toBeGreaterThan(count / 2);
+      }
+      return { jobs: all.size, repeated: effects().length - all.size };
+    },
+  };
+}
+
+const ALL = [
+  ["2.9", 1],
+  ["newest", 1],
+  ["2.10", 3],
+  ["newest", 3],
+] as const;
+
+describe.each([...sized([ALL[0]], ALL)])("calm, nats-server %s with %d nodes", (version, nodes) => {
+  test("workers and drains repeat no effect", async () => {
+    await using stack = new AsyncDisposableStack();
+    const fleet = await startFleet(stack, version, nodes, 60_000);
+    for (let round = 0; round < sized(5, 25); round += 1) await fleet.enqueue();
+    expect(await fleet.finish()).toEqual({ jobs: sized(100, 500), repeated: 0 });
+  });
+
+  test("50 enqueues with unique from five connections run once", async () => {
+    await using stack = new AsyncDisposableStack();
+    const { connect } = await startServers(stack, version, nodes);
+    const ran: string[] = [];
+    const syncs = queue<number>("syncs").handle((job) => ran.push(job.id), { concurrency: 10 });
+    const apps = Array.from({ length: 5 }, () => connect(syncs));
+    const ids: string[] = [];
+    for (let round = 0; round < sized(2, 6); round += 1) {
+      for (const unique of ["untilStarted", "latest"] as const) {
+        const options = { id: `${unique}-${round}`, unique, ...(round % 2 === 1 && { key: "a" }) };
+        const results = await Promise.all(
+          Array.from({ length: 50 }, (_, at) => apps[at % 5]!.enqueue(syncs, at, options)),
+        );
+        expect(results.filter(({ duplicate }) => !duplicate).length).toBe(unique === "latest" ? 50 : 1);
+        ids.push(options.id);
+      }
+    }
+    await apps[0]!.start();
+    await until("all ids have run", () => new Set(ran).size === ids.length);
+    await untilEmpty(apps[0]!, "syncs");
+    expect(ran.sort()).toEqual(ids.sort());
+  });
+});
+
+test.each([...sized([ALL[1]], ALL)])("chaos, nats-server %s with %d nodes", async (version, nodes) => {
+  await using stack = new AsyncDisposableStack();
+  const lease = 2_000;
+  const { workers, spawn, operator, enqueue, finish } = await startFleet(stack, version, nodes, lease);
+  let draws = 0;
+  const below = (limit: number) => Number(Bun.hash(`${SEED} ${draws++}`) % BigInt(limit));
+  const did = { kills: 0, freezes: 0, elections: 0 };
+  let isOver = false;
+  const repeat = async (pauseMs: number, act: () => Promise<unknown>) => {
+    while (!isOver) await Bun.sleep(below(2 * pauseMs)).then(act);
+  };
+  const disturbing = workers.map((_, at) =>
+    repeat(1_500, async () => {
+      const isKill = did.kills < did.freezes;
+      did[isKill ? "kills" : "freezes"] += 1;
+      workers[at]!.kill(isKill ? "SIGKILL" : "SIGSTOP");
+      if (isKill) workers[at] = spawn(at === 2);
+      else await Bun.sleep(lease * 0.8 + below(lease / 2)).then(() => workers[at]!.kill("SIGCONT"));
+    }),
+  );
+  const elect = async () => {
+    const [name] = QUEUES[below(QUEUES.length)]!;
+    const subjects = [
+      `STREAM.LEADER.STEPDOWN.EDDY_JOBS_${name}`,
+      `STREAM.LEADER.STEPDOWN.EDDY_STATE_${name}`,
+      `CONSUMER.LEADER.STEPDOWN.EDDY_JOBS_${name}.eddy_normal`,
+    ];
+    if ((await operator.api(subjects[below(3)]!).catch(() => {}))?.success) did.elections += 1;
+  };
+  if (nodes > 1) disturbing.push(repeat(500, elect));
+  try {
+    while (did.kills < sized(2, 15)) await Promise.all([enqueue(), Bun.sleep(500)]);
+  } finally {
+    isOver = true;
+    await Promise.all(disturbing);
+  }
+  console.log(`nats-server ${version}, ${nodes} nodes:`, JSON.stringify({ ...did, ...(await finish()) }));
+  expect(did.elections > 0).toBe(nodes > 1);
+});
