@@ -78,9 +78,9 @@ async function startFleet(
     workers,
     spawn,
     operator,
-    /** Gives each queue one more job for each of four keys. */
-    async enqueue() {
-      const jobs = [..."abcd"].map((key) => {
+    /** Gives each queue more jobs, for four keys in turn. */
+    async enqueue(jobsPerKey = 1) {
+      const jobs = [..."abcd".repeat(jobsPerKey)].map((key) => {
         const body = count++;
         return { body, key, id: `job-${body}`, priority: PRIORITIES[body % 3]! };
       });
@@ -121,9 +121,10 @@ const ALL = [
 describe.each([...sized([ALL[0]], ALL)])("calm, nats-server %s with %d nodes", (version, nodes) => {
   test("workers and drains repeat no effect", async () => {
     await using stack = new AsyncDisposableStack();
-    const fleet = await startFleet(stack, version, nodes, 60_000);
-    for (let round = 0; round < sized(5, 25); round += 1) await fleet.enqueue();
-    expect(await fleet.finish()).toEqual({ jobs: sized(100, 500), repeated: 0 });
+    // Even a calm cluster loses a few deliveries. Those jobs wait for their lease.
+    const fleet = await startFleet(stack, version, nodes, nodes > 1 ? 20_000 : 60_000);
+    for (let round = 0; round < sized(1, 3); round += 1) await fleet.enqueue(8);
+    expect(await fleet.finish()).toEqual({ jobs: sized(160, 480), repeated: 0 });
   });
 
   test("50 enqueues with unique from five connections run once", async () => {

@@ -14,10 +14,9 @@ const handlers = Object.entries(LIMITS).map(([name, limits]) =>
     async (job) => {
       using _ = notedAttempt(job, (one) => note(name, one));
       const { body: number, attempt } = job;
-      // A few jobs need their lease renewed.
-      await Bun.sleep(
-        number % 150 === 10 && attempt === 1 && lease < 5_000 ? lease * 1.2 : (number % 7) ** 2,
-      );
+      // Some jobs of one key are slow. They press on the limits, and need a short lease renewed.
+      const isSlow = number % 100 < (name === "ordered" ? 4 : 16) && number % 4 === 0 && attempt === 1;
+      await Bun.sleep(isSlow ? 2_200 : (number % 7) ** 2);
       if (number % 5 === 1 && attempt === 1) job.retry({ delay: (number % 2) * 30 });
       else note(name, { kind: "effect", number });
     },
