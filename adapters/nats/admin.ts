@@ -25,6 +25,7 @@ import { publish } from "./publish.ts";
 import { pull } from "./pull.ts";
 import { isPaused, type NatsQueueState } from "./queue_state.ts";
 import type { NatsSession } from "./session.ts";
+import { needsGuards } from "./skipped_jobs.ts";
 import { sleepFor } from "./sleep.ts";
 import { clearJobs } from "./tracking/clearing.ts";
 import { type JobRecord, jobRecordKey } from "./tracking/record.ts";
@@ -88,12 +89,13 @@ export class Admin {
       const most = consumer.kind === "source" ? Infinity : (subjects.get(consumer.subject) ?? 0);
       held += Math.min(info?.num_ack_pending ?? 0, most);
     }
-    const [{ oldestAt, dueAt }, stopping] = await Promise.all([
+    const [{ oldestAt, dueAt }, stopping, stale] = await Promise.all([
       this.#nextJob(standing),
-      held > 0 && store.exists ? countStopping(this.#queue, api) : 0,
+      held > 0 && store.exists ? countStopping(this.#queue, api, "held") : 0,
+      ready > 0 && store.exists && needsGuards(api) ? countStopping(this.#queue, api, "ready") : 0,
     ]);
     const sizes = {
-      ready,
+      ready: Math.max(0, ready - stale),
       delayed,
       held: Math.max(0, held - stopping),
       dead: dead.state.messages,

@@ -51,6 +51,10 @@ export async function stillStored(
   return helds.filter((_, at) => isStored[at]);
 }
 
+export function needsGuards({ session }: JetStreamApi): boolean {
+  return session.isOlderThan("2.10.26");
+}
+
 /**
  * True if deleting this message could make the consumer skip another. Before 2.10.26, the server may go on
  * taking a deleted message for its subject's newest, and then jumps there when only one other is left.
@@ -60,7 +64,7 @@ export async function guardsOthers(
   consumer: Consumer | undefined,
   sequence: number,
 ): Promise<boolean> {
-  if (consumer === undefined || !api.session.isOlderThan("2.10.26")) return false;
+  if (consumer === undefined || !needsGuards(api)) return false;
   const { stream, subject } = consumer;
   const [[newest], counts] = await Promise.all([
     api.newest(stream, [subject]),

@@ -1,6 +1,6 @@
 /**
- * Jobs that were cancelled while they ran. Each keeps its message, and so its key's turn, until its worker
- * lets go. A note leaves it out of the counts meanwhile. The sweeper removes the notes.
+ * Cancelled jobs whose message stays until a worker drops it. A running job keeps its key's turn that way,
+ * and a ready one protects an old server. A note leaves each out of the counts, until the sweeper removes it.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { allEnded, getMessage } from "../batched.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { JobRecord } from "../tracking/record.ts";
 
-/** The first token of a note's key. The second is the sequence of the job's message. */
+/** The first token of a note's key. The others are the job's state and its message's sequence. */
 export const STOPPING = "stopping";
 
 export function isStopping(record: JobRecord | undefined): boolean {
@@ -19,13 +19,17 @@ export function isStopping(record: JobRecord | undefined): boolean {
 export function noteStopping(
   { store }: NatsQueueState,
   api: JetStreamApi,
-  { message }: JobRecord,
+  { message, wasHeld }: JobRecord,
 ): Promise<void> {
-  return store.put(api, `${STOPPING}.${message?.sequence}`, null);
+  return store.put(api, `${STOPPING}.${wasHeld ? "held" : "ready"}.${message?.sequence}`, null);
 }
 
-export async function countStopping({ store, names }: NatsQueueState, api: JetStreamApi): Promise<number> {
-  const keys = await store.keys(api, `${STOPPING}.*`);
-  const reading = keys.map((key) => getMessage(api, names.jobs, { seq: Number(key.split(".")[1]) }));
+export async function countStopping(
+  { store, names }: NatsQueueState,
+  api: JetStreamApi,
+  state: "held" | "ready",
+): Promise<number> {
+  const keys = await store.keys(api, `${STOPPING}.${state}.*`);
+  const reading = keys.map((key) => getMessage(api, names.jobs, { seq: Number(key.split(".")[2]) }));
   return (await allEnded(reading)).filter(Boolean).length;
 }

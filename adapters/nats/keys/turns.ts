@@ -60,6 +60,8 @@ export interface Advance {
   readonly changed?: JobRecord;
   /** True to end the turns of jobs whose message was purged. */
   readonly isRepair?: boolean;
+  /** True for an enqueue. It reads the line only if a turn is free, because the first job may be large. */
+  readonly isEnqueue?: boolean;
 }
 
 export class KeyTurns {
@@ -122,9 +124,9 @@ export class KeyTurns {
     const until = queue.now() + api.timeoutMs;
     for (let conflicts = 0; queue.now() < until; conflicts += 1) {
       if (conflicts > 1) await sleepFor(fullJitter(conflicts, queue.options.random(), 4, 100));
-      const [entry, head, { perKey, rate } = {}] = await Promise.all([
+      const [entry, early, { perKey, rate } = {}] = await Promise.all([
         store.read<KeyTurn[]>(api, entryKey),
-        readLine(names, api, key),
+        advances.every(({ isEnqueue }) => isEnqueue) ? undefined : readLine(names, api, key),
         rules,
       ]);
       const read = this.#reader(api);
@@ -135,7 +137,7 @@ export class KeyTurns {
       const returned = changed.filter(({ isInTurn }) => isInTurn).map((one) => turnOf(one, one.turn - 1));
       const [known] = await Promise.all([
         this.#unfinished(api, withOthers(entry?.value ?? [], returned), read, repairs),
-        ...head.map((stored) => read(jobRecordKey(identifyStored(names, stored)))),
+        ...(early ?? []).map((stored) => read(jobRecordKey(identifyStored(names, stored)))),
       ]);
       const kept = known
         .filter(({ stage }) => stage !== "running" || limit < Infinity)
@@ -144,12 +146,9 @@ export class KeyTurns {
         ? Math.max(...advances.map(({ count = 1 }) => count))
         : 0;
       const isListed = (job: string): boolean => kept.some((turn) => turn.job === job);
-      const next = await firstInLine(
-        queue,
-        api,
-        { key, head, read, isListed },
-        Math.min(wanted, limit - kept.length),
-      );
+      const free = Math.min(wanted, limit - kept.length);
+      const head = early ?? (free > 0 ? await readLine(names, api, key) : []);
+      const next = await firstInLine(queue, api, { key, head, read, isListed }, free);
       const urgent = changed.filter(
         (one) => rate && !perKey?.ordered && one.message?.isInLine && isUrgent(one.signals),
       );

@@ -144,7 +144,8 @@ export class Intake {
     // Also for a duplicate, whose first enqueue may have stopped before this.
     await allEnded(
       jobs.map(
-        ({ job: { key, delayMs } }) => key !== undefined && !(delayMs > 0) && turns.advance(api, { key }),
+        ({ job: { key, delayMs } }) =>
+          key !== undefined && !(delayMs > 0) && turns.advance(api, { key, isEnqueue: true }),
       ),
     );
     return jobs.map((one) => ({

@@ -154,8 +154,10 @@ export class JobRecords {
       else if (move === "ready" && record.message)
         await removeMessage(api, record.message.stream, record.message.sequence);
     }
-    if (entry?.value.state === "cancelled" && !entry.value.wasHeld)
-      await this.discard(api, entry.value, entry.value.message);
+    if (entry?.value.state === "cancelled" && !entry.value.wasHeld) {
+      const isGone = await this.discard(api, entry.value, entry.value.message);
+      if (!isGone && entry.value.key !== undefined) await noteStopping(this.#queue, api, entry.value);
+    }
     if (entry?.value.state === "ready" && isUrgent(entry.value.signals)) await this.#urge(api, entry);
     return hasAdvanced;
   }

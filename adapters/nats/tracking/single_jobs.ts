@@ -8,6 +8,7 @@ import { NotSupportedError } from "../../kit/core.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
 import type { JetStreamApi } from "../api.ts";
+import { allEnded } from "../batched.ts";
 import { originalLocationOf } from "../destination.ts";
 import { freeIds, type Removed } from "../freed_ids.ts";
 import { hasOwnId, identifyStored } from "../identity.ts";
@@ -73,12 +74,10 @@ export class NatsSingleJobs {
     const found = await lookup.find(api, id, only);
     if (found === undefined) {
       // This may repeat a cancel that failed halfway.
-      for (const entry of await records.withId(api, id)) {
-        if (entry.value.state !== "cancelled") continue;
-        await records.finish(api, entry);
-        if (!only && hasOwnId(entry.value.uid))
-          await freeIds(queue, api, [{ id, messages: trailOf(entry.value) }]);
-      }
+      const entries = (await records.withId(api, id)).filter(({ value }) => value.state === "cancelled");
+      await allEnded(entries.map((entry) => records.finish(api, entry)));
+      const last = entries.sort((a, b) => a.revision - b.revision).at(-1)?.value;
+      if (!only && last && hasOwnId(last.uid)) await freeIds(queue, api, [{ id, messages: trailOf(last) }]);
       return undefined;
     }
     let { state } = found;

@@ -121,8 +121,7 @@ const ALL = [
 describe.each([...sized([ALL[0]], ALL)])("calm, nats-server %s with %d nodes", (version, nodes) => {
   test("workers and drains repeat no effect", async () => {
     await using stack = new AsyncDisposableStack();
-    // Even a calm cluster loses a few deliveries. Those jobs wait for their lease.
-    const fleet = await startFleet(stack, version, nodes, nodes > 1 ? 20_000 : 60_000);
+    const fleet = await startFleet(stack, version, nodes, 60_000);
     for (let round = 0; round < sized(1, 3); round += 1) await fleet.enqueue(8);
     expect(await fleet.finish()).toEqual({ jobs: sized(160, 480), repeated: 0 });
   });
