@@ -51,10 +51,6 @@ export class NatsClaim extends Chained implements PullOwner {
   isFull = false;
   /** True if the limits or a timed pause may have kept back jobs. */
   #isLimited = false;
-  /** True while further messages would escape the rate. */
-  #isCounted = false;
-  /** A message that comes between two polls is released, because it would escape the checks after a poll. */
-  #isPolling = false;
   /** False once the stream has refused jobs that came due. */
   #canMove = true;
   /** How often due jobs were moved. */
@@ -67,7 +63,7 @@ export class NatsClaim extends Chained implements PullOwner {
   readonly #late: (...messages: PulledJob[]) => void;
   #waitUntil: number;
 
-  /** @param late gets the messages that come after the claim has ended, or that the limits keep back. */
+  /** @param late gets the messages that come after their pull has ended, or that the limits keep back. */
   constructor(
     { queue, provisioning, records }: Tracking,
     request: ClaimRequest,
@@ -89,9 +85,8 @@ export class NatsClaim extends Chained implements PullOwner {
     if (request.signal !== undefined) queue.wakeOnAbort(request.signal);
   }
 
-  took(message: PulledJob): void {
-    if (!this.#isPolling) this.#late(message);
-    else if (this.#isCounted && message.consumer.kind !== "urgent") this.#late(message);
+  took(message: PulledJob, isLate: boolean): void {
+    if (isLate) this.#late(message);
     else this.messages.push(message);
   }
 
@@ -244,12 +239,10 @@ export class NatsClaim extends Chained implements PullOwner {
     const takesFirst = places.isOn && !this.isMove && admission.expectsJobs && admission.room.jobs > 0;
     if (places.isOn && !this.isMove) await places.refresh(api);
     if (!this.isMove) max = takesFirst ? await take(max) : Math.min(max, places.room.jobs);
-    this.#isPolling = true;
     try {
       if (this.isMove) await this.#poll(session, max, this.#waitUntil);
       else if (max > 0) await this.#pollWithinRate(api, max, !takesFirst);
     } finally {
-      this.#isPolling = false;
       if (places.isOn && !this.isMove) await this.#keepOnly(take(messages.length));
     }
     this.#isLimited ||= places.room.jobs === 0;
@@ -262,12 +255,10 @@ export class NatsClaim extends Chained implements PullOwner {
     const { jobs, isReserved } = throttle.isOn
       ? await admission.allow(api, max)
       : { jobs: max, isReserved: false };
-    this.#isCounted = false;
     try {
       if (jobs > 0) await this.#poll(api.session, jobs, isReserved || !mayWait ? -Infinity : this.#endsAt());
     } finally {
       // Messages that came before an error are delivered too. And limits may have begun during the wait.
-      this.#isCounted = throttle.isOn;
       admission.expectsJobs = this.messages.length >= jobs || this.isFull;
       this.#isLimited = admission.expectsJobs && jobs < max;
       if (isReserved || (throttle.isOn && this.messages.length > 0))
@@ -300,7 +291,6 @@ export class NatsClaim extends Chained implements PullOwner {
       this.#canMove = false;
     }
     if (consumers.urgent.some(({ probeAt }) => probeAt <= queue.now())) await queue.countJobs(api);
-    this.#isCounted = true;
     for (const consumer of consumers.urgent)
       if (consumer.ready && this.messages.length === 0) await this.#pull(api.session, consumer, max, 0);
     this.isFull ||= this.messages.length > 0;

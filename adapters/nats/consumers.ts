@@ -41,6 +41,8 @@ export class Consumer {
   ready = false;
   /** When to poll for jobs that others held and that may have come back. `Infinity` if there are none. */
   probeAt = Number.POSITIVE_INFINITY;
+  /** Set while a pull waits that its claim has left behind. Resolves at its end. */
+  leftPull: Promise<void> | undefined;
   #misses = 0;
   #gotJobAt = Number.NEGATIVE_INFINITY;
 

@@ -4,6 +4,9 @@
  * nats-server 2.9 may never respond to a pull: it forgets one that arrives while its consumer is being made,
  * and ends one silently if its time runs out during a delivery. So every pull also ends by a timer here.
  *
+ * In a cluster, unsubscribing from a waiting pull drops the jobs that another node has just sent, which then
+ * wait for a whole lease. So there a claim leaves its pull behind, and releases the jobs that still come.
+ *
  * @module
  */
 import type { Msg } from "nats.ws";
@@ -16,6 +19,8 @@ import type { NatsSession } from "./session.ts";
 
 /** How long after the end of its wait a pull without a message is given up, in milliseconds. */
 const UNANSWERED_MS = 250;
+/** The same in a cluster, where giving up on a slow node can drop its jobs. */
+const CLUSTER_UNANSWERED_MS = 1_500;
 /**
  * The shortest wait that is left to the server, in milliseconds. A shorter one could end while the server
  * delivers.
@@ -28,8 +33,8 @@ const PROBE_SHARE = 1 / 4;
 export interface PullOwner {
   /** When the pull fails if there is no answer, by the broker's clock. */
   readonly failAt: number;
-  /** Receives each message. Some may come after the pull has ended. */
-  took(message: PulledJob): void;
+  /** Receives each message. A late one comes after the pull has ended. */
+  took(message: PulledJob, isLate: boolean): void;
   /** True if a wait until `until` should end early. */
   hasNews(until: number): boolean;
 }
@@ -84,6 +89,7 @@ class Pull {
   #isOver = false;
   #timeout: Timeout | undefined;
   #unlisten = () => {};
+  #forgetLeft = () => {};
 
   constructor(queue: NatsQueueState, owner: PullOwner, request: PullRequest) {
     this.#session = request.session;
@@ -94,6 +100,11 @@ class Pull {
     this.#until = this.#sentAt + request.waitMs;
   }
 
+  get #patienceMs(): number {
+    if (!this.#session.isClustered) return UNANSWERED_MS;
+    return Math.max(UNANSWERED_MS, Math.min(CLUSTER_UNANSWERED_MS, (this.#owner.failAt - this.#until) / 3));
+  }
+
   /** Sends it. Call once. */
   start(): Promise<Pulled> {
     const session = this.#session;
@@ -101,9 +112,13 @@ class Pull {
     if (!session.isUp) return Promise.reject(session.lost("claim"));
     // Something may have changed since the claim decided to wait.
     const isWaiting = waitMs >= LEAST_WAIT_MS && !this.#owner.hasNews(this.#until);
+    if (isWaiting && consumer.leftPull !== undefined) return this.#waitBeside(consumer.leftPull);
     this.#inbox = session.inboxes.open(
       (message) => this.#received(message),
-      () => this.#fail(session.lost("claim")),
+      () => {
+        this.#forgetLeft();
+        this.#fail(session.lost("claim"));
+      },
     );
     // With `no_wait` the server ends it with what is there; with `expires` it waits for a first message
     // before that.
@@ -116,11 +131,36 @@ class Pull {
     );
     if (isWaiting) {
       this.#unlisten = this.#queue.listen(() => {
-        if (this.#owner.hasNews(this.#until)) this.#cancel();
+        if (this.#isCancelled || !this.#owner.hasNews(this.#until)) return;
+        if (session.isClustered) this.#leave();
+        else this.#cancel();
       });
     }
-    this.#watch((isWaiting ? waitMs : 0) + UNANSWERED_MS, this.#unanswered);
+    this.#watch((isWaiting ? waitMs : 0) + this.#patienceMs, this.#unanswered);
     return this.#result.promise;
+  }
+
+  /** Sends nothing, because the pull that was left behind would get the next job first. */
+  #waitBeside(left: Promise<void>): Promise<Pulled> {
+    this.#unlisten = this.#queue.listen(() => this.#owner.hasNews(this.#until) && this.#end());
+    this.#watch(this.#request.waitMs, () => this.#end());
+    void left.then(() => this.#end());
+    return this.#result.promise;
+  }
+
+  /** Ends it for its claim, while it goes on at the server. */
+  #leave(): void {
+    const { consumer } = this.#request;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const leftMs = Math.max(0, this.#until - this.#queue.now());
+    const timeout = this.#session.timer.start(leftMs + this.#patienceMs, () => this.#cancel());
+    consumer.leftPull = promise;
+    this.#forgetLeft = () => {
+      if (consumer.leftPull === promise) consumer.leftPull = undefined;
+      timeout.cancel();
+      resolve();
+    };
+    this.#end();
   }
 
   #received(message: Msg): void {
@@ -130,8 +170,9 @@ class Pull {
     job.session = this.#session;
     this.#got += 1;
     if (job.info.delivered > 1) consumer.deliveredAgain(this.#queue.now());
-    this.#owner.took(job);
-    if (this.#got < batch || this.#isOver) return;
+    this.#owner.took(job, this.#isOver);
+    if (this.#got < batch) return;
+    if (this.#isOver) return this.#cancel();
     if (!this.#isCancelled) this.#session.inboxes.release(this.#inbox as Inbox);
     this.#end();
   }
@@ -139,8 +180,9 @@ class Pull {
   /** A status from the server, which ends the pull. */
   #ended({ headers }: Msg): void {
     const { code = 0, description = "" } = headers ?? {};
-    if (this.#isOver || code === 100) return;
+    if (code === 100) return;
     this.#cancel();
+    if (this.#isOver) return;
     // 409 has other reasons, too. Those also end the next pull without `maxBytes`, which reports them.
     this.#isCut = code === 409 && this.#request.maxBytes !== undefined;
     // Nobody serves the consumer: it was deleted, or has no leader. The next pull checks it first.
@@ -151,7 +193,7 @@ class Pull {
   }
 
   readonly #unanswered = (): void => {
-    if (this.#got > this.#gotBefore) return this.#watch(2 * UNANSWERED_MS, this.#unanswered);
+    if (this.#got > this.#gotBefore) return this.#watch(2 * this.#patienceMs, this.#unanswered);
     // The consumer may no longer exist.
     this.#request.consumer.seenOver = undefined;
     this.#cancel();
@@ -171,6 +213,7 @@ class Pull {
   #cancel(): void {
     if (this.#isCancelled) return;
     this.#isCancelled = true;
+    this.#forgetLeft();
     void this.#session.inboxes.drain(this.#inbox as Inbox).then(() => this.#end());
   }
 
