@@ -84,6 +84,8 @@ class Pull {
   #got = 0;
   /** How many messages had come when the timer was set. */
   #gotBefore = 0;
+  /** A status that has overtaken some of its jobs. */
+  #earlyStatus: Msg | undefined;
   #isCut = false;
   #isCancelled = false;
   #isOver = false;
@@ -171,16 +173,21 @@ class Pull {
     this.#got += 1;
     if (job.info.delivered > 1) consumer.deliveredAgain(this.#queue.now());
     this.#owner.took(job, this.#isOver);
-    if (this.#got < batch) return;
+    if (this.#got < batch) return this.#earlyStatus && this.#ended(this.#earlyStatus);
     if (this.#isOver) return this.#cancel();
     if (!this.#isCancelled) this.#session.inboxes.release(this.#inbox as Inbox);
     this.#end();
   }
 
   /** A status from the server, which ends the pull. */
-  #ended({ headers }: Msg): void {
+  #ended(status: Msg): void {
+    const { headers } = status;
     const { code = 0, description = "" } = headers ?? {};
     if (code === 100) return;
+    // A newer cluster sends each job only once its delivery is replicated, but the status at once.
+    const unsent = this.#session.isClustered && headers?.get("Nats-Pending-Messages");
+    this.#earlyStatus = unsent && this.#got < this.#request.batch - Number(unsent) ? status : undefined;
+    if (this.#earlyStatus !== undefined) return;
     this.#cancel();
     if (this.#isOver) return;
     // 409 has other reasons, too. Those also end the next pull without `maxBytes`, which reports them.
