@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { DEAD, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
+import { createJobs, queue as defineQueue } from "../../../runtimes/app/mod.ts";
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import { eventually } from "../../support/eventually.ts";
 import { LONG } from "../../support/nats_fixture.ts";
@@ -29,7 +30,7 @@ async function work(queue: BrokerQueue) {
 
 async function workWith(
   entries: readonly Entry[],
-  use: (queue: BrokerQueue, broker: Broker) => Promise<unknown> = work,
+  use: (queue: BrokerQueue, broker: Broker, admin: Broker) => Promise<unknown> = work,
 ) {
   const users = `{ user: admin, password: p }, { user: worker, password: p, ${granted([...WORKER, ...entries])} }`;
   const server = await startNats({ config: `authorization { users: [${users}] }` });
@@ -38,7 +39,7 @@ async function workWith(
   );
   try {
     await admin!.queue("emails", LONG).open();
-    return await use(worker!.queue("emails", LONG), worker!);
+    return await use(worker!.queue("emails", LONG), worker!, admin!);
   } finally {
     await Promise.all([admin!.close(), worker!.close()]);
     await server.stop();
@@ -55,6 +56,19 @@ test("without them, the broker does not claim commit once the queue is open", as
     return broker.capabilities.has("commit");
   };
   expect([await workWith([], hasCommit), await workWith(STATE, hasCommit)]).toEqual([false, true]);
+});
+
+test("without them, anyone's short reminders run, and a long one is refused", async () => {
+  const ran: unknown[] = [];
+  const emails = defineQueue("emails").handle((one) => void ran.push(one.id));
+  await workWith([], async (_, worker, admin) => {
+    await createJobs({ broker: () => admin }).enqueue(emails, 1, { id: "theirs", delay: 1 });
+    const jobs = createJobs({ broker: () => worker, queues: [emails] });
+    await jobs.enqueue(emails, 1, { id: "ours", delay: 1 });
+    await expect(jobs.enqueue(emails, 1, { id: "long", delay: "1d" })).rejects.toThrow(/dedupeWindow|permit/);
+    await jobs.drain();
+  });
+  expect(ran.sort()).toEqual(["ours", "theirs"]);
 });
 
 for (const entry of STATE) {
