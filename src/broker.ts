@@ -479,6 +479,10 @@ export interface QueueOverview extends Overdue {
   readonly history: readonly string[];
   /** When a claim last got a job, in Unix milliseconds, or 0. Only needed without the capability `history`. */
   readonly lastClaimAt?: number | undefined;
+  /** The same for the last verdict. */
+  readonly lastEndAt?: number | undefined;
+  /** The text of the last `noteDrain`. */
+  readonly drainNote?: string | undefined;
 }
 
 /** `done` jobs exist only where an ack keeps them. */

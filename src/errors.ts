@@ -47,6 +47,12 @@ export function isEddyError(thrown: unknown): thrown is Error & { readonly code:
   }
 }
 
+/** Returns an error's text for a page or a report. Others' messages may contain a secret, so they stay out. */
+export function shownReason(thrown: unknown): string {
+  if (isEddyError(thrown) || thrown instanceof RangeError) return thrown.message;
+  return `An unexpected ${thrown instanceof Error ? thrown.name : typeof thrown} was thrown`;
+}
+
 /** An option or argument cannot be used. The message shows it and says what is expected. */
 export class InvalidOptionError extends TypeError {
   override name = "InvalidOptionError";

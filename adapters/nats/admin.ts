@@ -104,11 +104,11 @@ export class Admin {
       ...(waiting > 0 && { waiting }),
     };
     // The library declares a number, but the server sends a text. It forgets the time when it restarts.
-    const deliveredAt = [...infos.values()].map(
-      ({ delivered }) => Date.parse(String(delivered.last_active)) || 0,
-    );
+    const lastActive = (what: "delivered" | "ack_floor"): number =>
+      Math.max(0, ...[...infos.values()].map((info) => Date.parse(String(info[what].last_active)) || 0));
     const overdue = overdueOf(clock.earliest(this.#queue.now()), dueAt);
-    return { sizes, history: [], lastClaimAt: Math.max(0, ...deliveredAt), ...overdue };
+    const [lastClaimAt, lastEndAt] = [lastActive("delivered"), lastActive("ack_floor")];
+    return { sizes, history: [], lastClaimAt, lastEndAt, ...overdue };
   }
 
   /**

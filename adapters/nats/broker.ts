@@ -16,6 +16,7 @@ import { checkedQueue } from "../kit/checked_queue.ts";
 import type { Diagnostics } from "../kit/core.ts";
 import { JetStreamApi } from "./api.ts";
 import { natsDiagnostics } from "./diagnostics.ts";
+import { writeDrainNote } from "./drain_note.ts";
 import { type NatsLibrary, useLibrary } from "./library.ts";
 import { NatsLink } from "./link.ts";
 import { queuesAmong } from "./names.ts";
@@ -115,6 +116,11 @@ export class BaseNatsBroker implements Broker {
       requestTimeoutMs,
     );
     return Promise.all(queues.map((one) => surveyQueue(this.#partsOf(one.name).tracking, api, one)));
+  }
+
+  async noteDrain(name: string, note: string, requestTimeoutMs: number): Promise<void> {
+    const { queue } = this.#partsOf(name);
+    await writeDrainNote(await queue.api("note a drain", requestTimeoutMs), queue.names, note);
   }
 
   diagnostics(requestTimeoutMs: number): Diagnostics {

@@ -12,6 +12,7 @@ import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
 import { MAX_MOVED, moveDueJobs } from "./delayed/move_due_jobs.ts";
 import type { PulledJob } from "./message.ts";
+import { DRAIN_TAIL } from "./names.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type PullOwner, pull } from "./pull.ts";
 import type { NatsQueueState } from "./queue_state.ts";
@@ -191,9 +192,10 @@ export class NatsClaim extends Chained implements PullOwner {
   /** Travels beside a poll, and makes the second one needless. Never rejects. */
   async #isStreamEmpty(session: NatsSession): Promise<boolean> {
     const queue = this.#queue;
-    if (queue.source !== undefined || queue.subjectCount > 1) return false;
-    const info = await queue.describe(new JetStreamApi(session, "claim", this.timeoutMs)).catch(() => {});
-    return info?.state.messages === 0;
+    if (queue.source !== undefined || queue.subjectCount > 2) return false;
+    const api = new JetStreamApi(session, "claim", this.timeoutMs);
+    const info = await queue.describe(api, queue.names.subject + DRAIN_TAIL).catch(() => {});
+    return info?.state.messages === Object.keys(info?.state.subjects ?? {}).length;
   }
 
   #isOver(): boolean {

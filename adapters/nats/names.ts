@@ -88,5 +88,7 @@ export function keyOfLine(subject: string): string | undefined {
 
 /** The end of the subject that says whether the queue is paused. */
 export const PAUSED_TAIL = ".state.paused";
+/** The end of the subject for the note of the last drain. */
+export const DRAIN_TAIL = ".state.drain";
 /** The end of the subject for the message that has the server's time. */
 export const CLOCK_TAIL = ".state.clock";

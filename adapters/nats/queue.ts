@@ -29,6 +29,7 @@ import type {
 import { Admin } from "./admin.ts";
 import type { JetStreamApi } from "./api.ts";
 import { NatsClaims } from "./claims.ts";
+import { readDrainNote } from "./drain_note.ts";
 import { checkRules } from "./limits/throttle.ts";
 import { moveIn } from "./move_in.ts";
 import { Moving } from "./moving.ts";
@@ -74,6 +75,7 @@ export class NatsQueue implements BrokerQueue {
   readonly #moving: Moving;
 
   constructor(name: string, settings: QueueSettings, parts: QueueParts) {
+    checkRules(name, settings.rules ?? {});
     this.name = name;
     this.#settings = settings;
     this.#parts = parts;
@@ -109,7 +111,6 @@ export class NatsQueue implements BrokerQueue {
   async #open(): Promise<void> {
     const { rules } = this.#settings;
     const { queue, provisioning, tracking } = this.#parts;
-    checkRules(this.name, rules ?? {});
     const opening = provisioning.open(this.#settings);
     if (rules) return queue.throttle.setRules(rules, opening, this.#timeoutMs);
     const asking = this.#api("open").then((api) => tracking.takenIds.lookAhead(api));
@@ -163,15 +164,16 @@ export class NatsQueue implements BrokerQueue {
   async overview(): Promise<QueueOverview> {
     const { queue, admin } = this.#parts;
     const reading = admin.overview(this.#timeoutMs);
-    const [overview, sizes, records] = await Promise.all([
+    const [overview, sizes, records, drainNote] = await Promise.all([
       reading,
       queue.throttle.describe(
         reading.then(({ sizes }) => sizes),
         this.#timeoutMs,
       ),
       this.#api("sizes").then((api) => queue.timetable.overdue(api)),
+      this.#api("sizes").then((api) => readDrainNote(api, queue.names)),
     ]);
-    return { ...overview, ...records, sizes };
+    return { ...overview, ...records, sizes, ...(drainNote !== "" && { drainNote }) };
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {

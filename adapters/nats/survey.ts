@@ -9,6 +9,7 @@ import { hashOf } from "../kit/core.ts";
 import { type JetStreamApi, STREAM_NOT_FOUND, unless } from "./api.ts";
 import { ackWaitMs, jobsObjection } from "./config.ts";
 import { FEW_SUBJECTS, listContents } from "./contents.ts";
+import { readDrainNote } from "./drain_note.ts";
 import { readLine } from "./keys/line.ts";
 import { hasRules } from "./limits/ledger.ts";
 import { keyOfLine, PAUSED_TAIL } from "./names.ts";
@@ -21,6 +22,19 @@ const BUSY: QueueOutlook = { kind: "busy" };
 const LISTED = 8;
 
 export async function surveyQueue(
+  tracking: Tracking,
+  api: JetStreamApi,
+  asked: SurveyedQueue,
+): Promise<QueueOutlook> {
+  const surveying = outlookOf(tracking, api, asked);
+  if (!asked.readsNote) return surveying;
+  // nats-server 2.9 crashes if it is asked for a message of a stream that it is still creating.
+  if (api.session.isOlderThan("2.10") && (await surveying) === UNKNOWN) return { ...UNKNOWN, drainNote: "" };
+  const [outlook, drainNote] = await Promise.all([surveying, readDrainNote(api, tracking.queue.names)]);
+  return { ...outlook, drainNote };
+}
+
+async function outlookOf(
   { queue, sweeper }: Tracking,
   api: JetStreamApi,
   { rules, digest, needsDueRecord }: SurveyedQueue,

@@ -12,7 +12,7 @@ import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import type { RedisConnection } from "./connection.ts";
 import { redisDiagnostics } from "./diagnostics.ts";
 import { RedisQueue } from "./queue.ts";
-import { surveyQueues } from "./survey.ts";
+import { noteDrain, surveyQueues } from "./survey.ts";
 
 /** The part of the Redis brokers that is the same over HTTP and TCP. */
 export abstract class BaseRedisBroker implements Broker {
@@ -54,6 +54,10 @@ export abstract class BaseRedisBroker implements Broker {
 
   survey(queues: readonly SurveyedQueue[], requestTimeoutMs: number): Promise<readonly QueueOutlook[]> {
     return surveyQueues(this.#connection, queues, requestTimeoutMs);
+  }
+
+  noteDrain(queue: string, note: string, requestTimeoutMs: number): Promise<void> {
+    return noteDrain(this.#connection, queue, note, requestTimeoutMs);
   }
 
   diagnostics(requestTimeoutMs: number): Diagnostics {

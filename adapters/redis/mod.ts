@@ -39,6 +39,7 @@
  * - `messages` (list): messages from other jobs that are not delivered yet. See `scripts/sending.ts`.
  * - `ended:ID` (string, expires): marks an acked job that had signals.
  * - `outlook` (string, expires): when the queue next has work. See `scripts/survey.ts`.
+ * - `drain` (string, expires): the note of the last drain that began with this queue.
  * - `part:ID:N` (list): a part of an enqueue that is too large for one request.
  *
  * New jobs and cancelled ones are announced on the channel `wake`. A job is one string, a record (see

@@ -273,7 +273,9 @@ export class RedisQueue implements BrokerQueue {
     const reply = await this.#run("overview", SIZES, ["1"]);
     const history = reply.at(-1);
     if (!Array.isArray(history)) throw this.#unexpectedReply("overview");
-    return { sizes: readSizes(reply), history, ...readOverdue(reply) };
+    const drainNote = reply.at(-4);
+    const noted = typeof drainNote === "string" && drainNote !== "" && { drainNote };
+    return { sizes: readSizes(reply), history, ...readOverdue(reply), ...noted };
   }
 
   peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {

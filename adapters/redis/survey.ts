@@ -9,6 +9,9 @@ import type { RedisConnection } from "./connection.ts";
 import { rulesText } from "./queue.ts";
 import { SURVEY } from "./scripts/mod.ts";
 
+/** The life of a note, in milliseconds. It outlasts the pause of a monthly cron. */
+const NOTE_MS = 40 * 86_400_000;
+
 /** Rejects on a cluster that keeps the queues in different slots. */
 export async function surveyQueues(
   connection: RedisConnection,
@@ -19,17 +22,32 @@ export async function surveyQueues(
   const { prefix, sources } = connection.options;
   const lists = queues.map(({ name }) => (Object.hasOwn(sources, name) && sources[name]?.list) || "");
   const keys = [...queues.map(({ name }) => `${prefix}:{${name}}:queue`), ...lists.filter(Boolean)];
-  const args = queues.flatMap(({ rules, digest, isSetUp, needsDueRecord }, at) => [
+  const args = queues.flatMap(({ rules, digest, isSetUp, needsDueRecord, readsNote }, at) => [
     rulesText(rules),
     digest,
-    (isSetUp ? "s" : "") + (needsDueRecord ? "d" : ""),
+    (isSetUp ? "s" : "") + (needsDueRecord ? "d" : "") + (readsNote ? "n" : ""),
     lists[at] as string,
   ]);
   // EVALSHA would take a second request whenever Redis has forgotten the script.
   const replies = await connection
     .client(timeoutMs)
     .command("survey", "EVAL", SURVEY, String(keys.length), ...keys, String(Date.now()), ...args);
-  return queues.map((_, at) => readOutlook(Array.isArray(replies) ? String(replies[at]) : ""));
+  const textAt = (at: number): string => (Array.isArray(replies) ? String(replies[at] ?? "") : "");
+  return queues.map(({ readsNote }, at) => ({
+    ...readOutlook(textAt(at)),
+    ...(readsNote && { drainNote: textAt(queues.length) }),
+  }));
+}
+
+export async function noteDrain(
+  connection: RedisConnection,
+  queue: string,
+  note: string,
+  timeoutMs: number,
+): Promise<void> {
+  if (connection.isClosed) throw closedError("redis", "note a drain");
+  const key = `${connection.options.prefix}:{${queue}}:drain`;
+  await connection.client(timeoutMs).command("note a drain", "SET", key, note, "PX", String(NOTE_MS));
 }
 
 function readOutlook(reply: string): QueueOutlook {

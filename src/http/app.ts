@@ -119,7 +119,7 @@ export function createApp(options: AppOptions): Hono {
   const { broker, platform, worker } = checked;
   const { definition } = options;
   const guarded = guard(checked);
-  const registry = new ProcessRegistry(definition, broker, platform);
+  const registry = new ProcessRegistry(definition, broker, platform, worker);
   const drains = new PastDrains();
   const history = worker && new WorkerHistory({ worker, broker, platform });
   const health = new Health(registry, platform, worker && watchWorker(worker));

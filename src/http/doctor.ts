@@ -18,7 +18,7 @@ export const DOCTOR_OPTIONS = options({ cursor: v.optional(whole(0)) });
 const MAX_RESPONSE_MS = 30_000;
 
 /** Returns the route of the doctor. Its status is 200 even if checks fail. */
-export function doctorRoute({ broker, names }: QueueRegistry, platform: Platform): Hono {
+export function doctorRoute(registry: QueueRegistry, platform: Platform): Hono {
   const routes = new Hono();
   routes.post("/doctor", async (c) => {
     assertNoParameters(c, "The option cursor is JSON in the request's body");
@@ -26,7 +26,7 @@ export function doctorRoute({ broker, names }: QueueRegistry, platform: Platform
     const maxMs = c.req.header("eddy-progress") === "true" ? 0 : MAX_RESPONSE_MS;
     const { signal } = c.req.raw;
     const ofHost = cursor === undefined ? await checkHost(platform) : [];
-    const report = await doctor({ broker, platform, declared: names, cursor, maxMs, signal });
+    const report = await doctor({ ...registry.app, cursor, maxMs, signal });
     return c.json({ ...report, findings: [...ofHost, ...report.findings] });
   });
   refuseOtherMethods(routes, "/doctor", CHANGE_METHODS);

@@ -5,6 +5,7 @@
  */
 import { BrokerRefusedError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
+import { refusedQueues } from "../worker/start_checks.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import type { QueueRegistry } from "./registry.ts";
 
@@ -66,7 +67,7 @@ export class Health {
   }
 }
 
-/** Returns whether the broker can be reached. Never rejects. */
+/** Returns whether the broker can be reached, and takes the options of the queues. Never rejects. */
 export async function brokerHealth(registry: QueueRegistry): Promise<HealthStatus> {
   const name = registry.names[0];
   if (name === undefined) return "ok";
@@ -75,7 +76,8 @@ export async function brokerHealth(registry: QueueRegistry): Promise<HealthStatu
     const queue = await registry.open(name);
     // Opening reaches the broker too, and costs less than counting.
     if (wasOpen) await queue.sizes?.();
-    return "ok";
+    const { definition, broker, platform } = registry.app;
+    return (await refusedQueues(definition, broker, platform)).size > 0 ? "worker-refused" : "ok";
   } catch (error) {
     return error instanceof BrokerRefusedError ? "broker-refused" : "broker-unreachable";
   }

@@ -24,6 +24,7 @@ import { listedJob, listedPage } from "../producer/shown_job.ts";
 import { firstLines } from "../root_cause.ts";
 import { searchFor } from "../util/search.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
+import { diagnoseQueues, type QueueCondition } from "../worker/diagnosis/diagnose_queues.ts";
 import type { QueueStats } from "../worker/events.ts";
 import {
   activityOf,
@@ -95,7 +96,7 @@ export interface QueueRouteOptions {
 }
 
 /** One queue in the answer of `GET /v1/queues`. */
-export interface QueueReport {
+export interface QueueReport extends QueueCondition {
   readonly queue: string;
   /** Set if the worker does not declare the queue. Its sizes may be a minute old. */
   readonly declared?: false;
@@ -144,6 +145,13 @@ export async function reportQueues(
     return { name, ...reading, ...(await runsOf(name, reading)) };
   });
   const [readings, others] = await Promise.all([declared, registry.others()]);
+  const conditions = await diagnoseQueues(
+    registry.app,
+    new Map<string, QueueReading>([
+      ...readings.map((one) => [one.name, one] as const),
+      ...others.map((one) => [one.queue.name, one] as const),
+    ]),
+  );
   const stored = new Map<string, StoredHistory>();
   const judged = new Set<string>();
   const reportOf = (queue: string, reading: QueueReading & Pick<QueueReport, "runs">): QueueReport => {
@@ -154,6 +162,7 @@ export async function reportQueues(
       sizes,
       stats: stats.find((one) => one.queue === queue) ?? null,
       ...(runs && { runs }),
+      ...conditions.get(queue),
     };
     if (reading.lastAt === undefined || !registry.showsHistory) return report;
     judged.add(queue);

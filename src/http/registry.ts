@@ -9,6 +9,7 @@ import { defaultSettings, type QueueDefinition, queue } from "../define/queue.ts
 import type { WorkerDefinition } from "../define/worker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import type { Platform } from "../platform.ts";
+import type { DiagnosedApp } from "../worker/diagnosis/diagnose_queues.ts";
 import { hasHistory, type QueueReading, readQueue } from "../worker/history/activity.ts";
 import { allQueueNames, assertHasWorkflows } from "../workflow/list/list.ts";
 import type { OtherQueue } from "./other_queues.ts";
@@ -31,6 +32,10 @@ export class QueueRegistry {
     this.broker = broker;
     this.#platform = platform;
     this.#isShortLived = Number.isFinite(platform.limits.requests);
+  }
+
+  get app(): DiagnosedApp {
+    return { broker: this.broker, platform: this.#platform, definition: this.#definition };
   }
 
   /** The names of the queues that the worker declares. */

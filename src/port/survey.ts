@@ -19,10 +19,15 @@ export interface SurveyedQueue {
   readonly isSetUp: boolean;
   /** True if the queue is only set up once it has a record with a due time. */
   readonly needsDueRecord?: boolean | undefined;
+  /** True if the outlook should have the queue's `drainNote`. Only the first queue sets it. */
+  readonly readsNote?: boolean | undefined;
 }
 
-export type QueueOutlook =
-  /** The queue may lack the caller's rules or schedules, or may not exist. */
+/** With `readsNote`, a broker with `noteDrain` adds the queue's note, or `""` if it has none. */
+export type QueueOutlook = {
+  readonly drainNote?: string | undefined;
+} & /** The queue may lack the caller's rules or schedules, or may not exist. */
+(
   | { readonly kind: "unknown" }
   /** The queue is set up. It may have ready or held jobs, or due records. */
   | { readonly kind: "busy" }
@@ -30,13 +35,19 @@ export type QueueOutlook =
    * The queue has none of these. The broker's clock decides that, while `nextDueMs` may be an estimate. It
    * covers records only with a `digest`, because without schedules they can wait for the next drain.
    */
-  | { readonly kind: "idle"; readonly delayed: number; readonly nextDueMs: number | undefined };
+  | { readonly kind: "idle"; readonly delayed: number; readonly nextDueMs: number | undefined }
+);
 
-/** An optional method of a broker. */
+/** Optional methods of a broker. */
 export interface SurveyMethods {
   /**
    * Returns an outlook for each queue, in order. Takes one request at most, and changes no job. If it
    * rejects, a drain opens all of its queues.
    */
   survey?(queues: readonly SurveyedQueue[], requestTimeoutMs: number): Promise<readonly QueueOutlook[]>;
+  /**
+   * Replaces a queue's note of the last drain, a short text that `survey` and `overview` return. The queue
+   * need not be open. Takes one request, and creates no queue.
+   */
+  noteDrain?(queue: string, note: string, requestTimeoutMs: number): Promise<void>;
 }

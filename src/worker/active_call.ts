@@ -18,6 +18,8 @@ export class ActiveCall extends CallView {
   leave: ((error?: Error) => void) | undefined;
   /** True once the handler has ended or was left, if it has steps. */
   isEnding = false;
+  /** True once the log has been told that the handler may hang. */
+  isOverdue = false;
   /** Called when the handler ends after the worker has stopped waiting for it. */
   onLateEnd: (() => void) | undefined;
 

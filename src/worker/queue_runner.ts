@@ -21,10 +21,12 @@ import { sendRequest } from "../loop/send_request.ts";
 import type { JobView, RequestView } from "../loop/views.ts";
 import { shownId } from "../names.ts";
 import { ignoreRejection, withDeadline } from "../util/async.ts";
+import { timeSpan } from "../util/time_span.ts";
 import type { ActiveCall } from "./active_call.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { HandOver } from "./hand_over.ts";
 import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
+import { LATE_MS } from "./history/activity.ts";
 import type { HistoryRecorder } from "./history_recorder.ts";
 import { KeyGate } from "./key_gate.ts";
 import { ScheduleLink } from "./schedule_link.ts";
@@ -74,6 +76,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
 
   async send(request: RequestView): Promise<ExchangeReply> {
     const { queue, state, recorder, context } = this.deps;
+    if (request.renew.length > 0) this.#warnOfLongCalls(request.sentAt);
     // After a failure the history waits, because a note that cannot be stored must not hold up jobs.
     const canRide = state.failures === 0 && request.abandon === undefined;
     const history = canRide ? recorder?.sendWith(request, request.sentAt) : undefined;
@@ -91,6 +94,18 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
         context.failed(namedError("RefusedVerdictError", message), { kind: "job", id: jobId, isFinal: true });
     }
     return reply;
+  }
+
+  /** Renewals keep a hung handler's job alive forever. The steps of workflows have a default timeout. */
+  #warnOfLongCalls(now: number): void {
+    const { state, context } = this.deps;
+    if (context.isWorkflow || context.options.timeoutMs !== undefined) return;
+    for (const call of state.calls.all()) {
+      if (call.isOverdue || now - call.startedAt < LATE_MS) continue;
+      call.isOverdue = true;
+      const what = `The handler has run for ${timeSpan(now - call.startedAt)}, and keeps its slot forever if it hangs`;
+      this.#warn((call.held[0] as JobView).delivery.id, `${what}. Set its timeout above your longest job`);
+    }
   }
 
   #warn(jobId: string, message: string): void {

@@ -4,11 +4,11 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, offers, type RecordPage, supports } from "../broker.ts";
-import { type Around, assertBrokerCan, LASTING_AROUNDS } from "../define/options.ts";
+import { type Broker, type BrokerQueue, offers, type RecordPage } from "../broker.ts";
+import { type Around, LASTING_AROUNDS } from "../define/options.ts";
 import type { ScheduleContext, ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
-import { BrokerError, LeaseLostError, notSupported, OutOfBudgetError } from "../errors.ts";
+import { BrokerError, LeaseLostError, OutOfBudgetError } from "../errors.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { LogSink } from "../log.ts";
 import { NEVER } from "../loop/times.ts";
@@ -23,6 +23,7 @@ import type { HandOver } from "./hand_over.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 import type { QueueRunner } from "./queue_runner.ts";
 import { RecordKeeper } from "./record_keeper.ts";
+import { assertCanRun } from "./start_checks.ts";
 import type { WorkWatch } from "./work_watch.ts";
 
 export interface WorkerLoopDeps {
@@ -92,11 +93,7 @@ export async function prepareQueue(
   const { handler, options } = workerQueue;
   const { settings } = options;
   const queue = known?.name === handler.queue.name ? known : await openQueue(deps, workerQueue);
-  if (handler.workflow !== undefined && !supports(broker, "commit"))
-    throw notSupported(broker, `workflows, and queue ${queue.name} has one`);
-  if (options.keepDead && !(supports(broker, "commit") && offers(queue, "deleteDead")))
-    throw notSupported(broker, `keepDead, which is set for queue ${queue.name}`);
-  assertBrokerCan(handler.queue.name, options, queue.limits, broker);
+  assertCanRun(broker, workerQueue, queue);
   const context = scheduleContextOf(deps);
   if (offers(queue, "records")) {
     const keeper = deps.schedules && (await deps.schedules.keep(queue, context, settings.requestTimeoutMs));

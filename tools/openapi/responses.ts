@@ -36,7 +36,9 @@ import type { Redriven, RefusedRun } from "../../src/producer/redrive.ts";
 import type { ListedJob } from "../../src/producer/shown_job.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
+import { CAUSES, type QueueDiagnosis } from "../../src/worker/diagnosis/causes.ts";
 import type { DrainReport } from "../../src/worker/drain/drain.ts";
+import type { LastDrain } from "../../src/worker/drain/last_drain.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
 import type { QueueActivity } from "../../src/worker/history/activity.ts";
 import type { SavedJournal } from "../../src/workflow/check.ts";
@@ -147,6 +149,27 @@ const ACTIVITY = shape<QueueActivity>({
   overdueMs: v.optional(described(ms, "For how long the next job has been due, if it was delayed")),
 });
 
+const DRAINED = shape<DrainReport>({
+  jobs: described(count, "Jobs that were started"),
+  acked: described(count, "Jobs done"),
+  retried: count,
+  dead: count,
+  released: count,
+  cancelled: count,
+  lost: count,
+  abandoned: count,
+  ...v.partial(v.object(RUN_COUNTERS)).entries,
+  requests: count,
+  ms,
+  stopped: v.picklist(["empty", "paused", "limits", "signal", "time", "requests", "jobs"]),
+  noRoomFor: v.optional(described(v.object({ jobMs: ms, leftMs: ms }), "Deprecated. Read `stopped`")),
+  left: v.nullable(count),
+  leftReady: v.nullable(count),
+  leftDelayed: v.nullable(count),
+  leftHeld: v.nullable(count),
+  nextDueMs: described(v.nullable(ms), "In how many milliseconds the next job can run"),
+});
+
 const QUEUE = shape<QueueReport>({
   queue: text,
   declared: v.optional(
@@ -155,6 +178,18 @@ const QUEUE = shape<QueueReport>({
   sizes: described(v.nullable(SIZES), "Null if the broker cannot count jobs"),
   stats: described(v.nullable(STATS), "The counters of the worker beside the API. Null if there is none"),
   activity: v.optional(described(ACTIVITY, "The work of all workers, from the history in the broker")),
+  diagnosis: v.optional(
+    described(
+      shape<QueueDiagnosis>({ cause: v.picklist(CAUSES), message: text, fix: text }),
+      "Why the queue's jobs do not run, and what helps. Left out if nothing is wrong",
+    ),
+  ),
+  lastDrain: v.optional(
+    described(
+      shape<LastDrain>({ at: time, report: v.optional(DRAINED), error: v.optional(text) }),
+      "The last recorded drain, with its report or why it failed",
+    ),
+  ),
   runs: v.optional(
     described(
       shape<TroubledRuns>({ retrying: count, blocked: count, notUndone: count }),
@@ -382,27 +417,6 @@ const lines = {
   ),
 };
 const ENQUEUED_LINES = v.object({ ...lines, hint: v.optional(text) });
-
-const DRAINED = shape<DrainReport>({
-  jobs: described(count, "Jobs that were started"),
-  acked: described(count, "Jobs done"),
-  retried: count,
-  dead: count,
-  released: count,
-  cancelled: count,
-  lost: count,
-  abandoned: count,
-  ...v.partial(v.object(RUN_COUNTERS)).entries,
-  requests: count,
-  ms,
-  stopped: v.picklist(["empty", "paused", "limits", "signal", "time", "requests", "jobs"]),
-  noRoomFor: v.optional(described(v.object({ jobMs: ms, leftMs: ms }), "Deprecated. Read `stopped`")),
-  left: v.nullable(count),
-  leftReady: v.nullable(count),
-  leftDelayed: v.nullable(count),
-  leftHeld: v.nullable(count),
-  nextDueMs: described(v.nullable(ms), "In how many milliseconds the next job can run"),
-});
 
 const redriven: Fields<Redriven> = {
   redriven: described(count, "The number of dead letters that were made ready"),

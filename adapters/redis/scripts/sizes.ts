@@ -6,8 +6,8 @@ import { script } from "./script.ts";
  *
  * Reply: `ok`, the numbers of ready, delayed, held and dead jobs, the milliseconds until a pause ends, how
  * many of the ready jobs wait for their key, the rules as JSON or `''`, when the next job was enqueued or
- * `''`, the two times of `Overdue` or `''`, and the history. A pause with no end is -1, and none is 0. Bodies
- * in the inbox and in the source have no time.
+ * `''`, the note of the last drain or `''`, the two times of `Overdue` or `''`, and the history. A pause with
+ * no end is -1, and none is 0. Bodies in the inbox and in the source have no time.
  */
 export const SIZES = script(
   [],
@@ -36,9 +36,11 @@ local oldest = string.match(first or '', '^%d+|(%d+)|') or ''
 local held = (exists[LEASES] and count_held() or 0) + math.floor(count('LLEN', BATCH) / 2)
 local delayed, dead = count('ZCARD', DELAYED) - due, count('HLEN', DEAD)
 local pause_ms = state.paused == '1' and -1 or state.paused and tonumber(state.paused) - now() or 0
-local history = arg() == '1' and call('LRANGE', PREFIX .. 'history', 0, -1) or {}
+local is_overview = arg() == '1'
+local history = is_overview and call('LRANGE', PREFIX .. 'history', 0, -1) or {}
+local drain_note = is_overview and call('GET', PREFIX .. 'drain') or ''
 local function overdue(time) return time and tonumber(time) <= now() and whole(now() - tonumber(time)) or '' end
-return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest,
+return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest, drain_note,
   overdue(job_due), overdue(string.match(state.records or '', '^%d+')), history}
 `,
 );

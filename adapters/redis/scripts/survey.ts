@@ -38,11 +38,11 @@ end
 
 /**
  * Keys: the hash of each queue, then all sources. Arguments: the caller's time; then for each queue its
- * rules, its digest, its flags, and its source or `''`. The flags are `s` if it is set up, and `d` if it needs
- * a due record.
+ * rules, its digest, its flags, and its source or `''`. The flags are `s` if it is set up, `d` if it needs
+ * a due record, and `n` to read the first queue's note of the last drain.
  *
  * Reply for each queue: `unknown`, `busy`, or `DUE|DELAYED`. The due time may be empty. It is on the clock
- * of the caller that built the outlook, which saves reading Redis' clock.
+ * of the caller that built the outlook, which saves reading Redis' clock. The note comes last.
  */
 export const SURVEY = lua`
 local call, try = redis.call, redis.pcall
@@ -125,7 +125,7 @@ local function find_busy(queues, first, last, count)
   find_busy(queues, middle + 1, last, count - in_front)
 end
 
-local replies, total = {}, (#ARGV - 1) / 4
+local replies, total, drain_note = {}, (#ARGV - 1) / 4, nil
 for first = 1, total, ${MAX_QUEUES} do
   local queues, keys, not_due = {}, {}, {}
   for i = first, math.min(total, first + ${MAX_QUEUES - 1}) do
@@ -138,7 +138,9 @@ for first = 1, total, ${MAX_QUEUES} do
       needs_due = needs_due, source = source, suffix = '|' .. rules .. '|' .. digest .. (needs_due and '|d' or ''),
     }
   end
+  if first == 1 and string.find(ARGV[4], 'n') then keys[#keys + 1] = queues[1].prefix .. 'drain' end
   local outlooks = call('MGET', unpack(keys))
+  drain_note = drain_note or outlooks[#queues + 1]
   for i, q in ipairs(queues) do
     local cached = string.match(outlooks[i] or '', '^%d*|%d+')
     q.reply = cached and outlooks[i] == cached .. q.suffix and cached or rebuild(q)
@@ -147,5 +149,6 @@ for first = 1, total, ${MAX_QUEUES} do
   if #not_due > 0 then find_busy(not_due, 1, #not_due, count_work(not_due, 1, #not_due)) end
   for _, q in ipairs(queues) do replies[#replies + 1] = q.reply == 'later' and build(q) or q.reply end
 end
+if drain_note then replies[#replies + 1] = drain_note end
 return replies
 `;

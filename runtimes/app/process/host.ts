@@ -94,7 +94,7 @@ export function processHost(settings: Settings): ProcessHost {
         if (getPath(request) === "/v1/drain") assertMayRunJobs();
         const current = await session();
         // The API keeps its queues open, so it is replaced together with the producer.
-        const owner = current.running ?? current.producer;
+        const owner = current.running ?? current.failed ?? current.producer;
         const api = apis.get(owner) ?? createApi(current, settings.hasWorker ? worker() : undefined, tokens);
         apis.set(owner, api);
         const response = await (await api)(request);
@@ -155,17 +155,18 @@ async function isBrokerRefusal(response: Response): Promise<boolean> {
 
 /** Loads the API on demand, so that routes that only enqueue start without it. */
 async function createApi(
-  { ports, running, stopping }: Session,
+  { ports, running, failed, stopping }: Session,
   definition: WorkerDefinition | undefined,
   tokens: Tokens,
 ): Promise<RouteHandler> {
   const { createApp } = await import("../../../src/http/app.ts");
   const { dashboard } = await import("../../../src/http/dashboard/mod.ts");
+  const worker = running ?? failed;
   const app = createApp({
     ...ports,
     ...tokens,
     ...(definition && { definition }),
-    ...(running && { worker: running }),
+    ...(worker && { worker }),
     requireToken: true,
     stopping,
     dashboard,

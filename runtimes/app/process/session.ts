@@ -28,6 +28,8 @@ export class Session {
   producer: Producer;
   /** The long-lived worker, once it has started. */
   running: RunningWorker | undefined;
+  /** The last worker, if an error has ended it. */
+  failed: RunningWorker | undefined;
   readonly #connection: SharedConnection;
   readonly #definition: () => WorkerDefinition;
   readonly #costs: BudgetOptions;
@@ -123,8 +125,11 @@ export class Session {
     this.#starting = starting;
     const running = await starting;
     this.running = running;
-    void Promise.allSettled([running.done]).then(() => {
-      if (this.running === running) this.running = undefined;
+    this.failed = undefined;
+    void Promise.allSettled([running.done]).then(([{ status }]) => {
+      if (this.running !== running) return;
+      this.running = undefined;
+      if (status === "rejected") this.failed = running;
     });
     return running;
   }

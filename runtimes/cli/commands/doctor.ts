@@ -65,8 +65,7 @@ async function localDoctor(
   onProgress: (findings: readonly Finding[]) => void,
 ): Promise<Diagnosis> {
   const { platform } = context;
-  const known = await knownWorker(flags, context);
-  const declared = known?.definition.queues.map(({ handler }) => handler.queue.name) ?? [];
+  const definition = (await knownWorker(flags, context))?.definition;
   return await withBroker(context, flags.broker, async (broker, spec) => {
     try {
       assertThere(spec);
@@ -76,7 +75,7 @@ async function localDoctor(
     // Without this, a signal would end the process before the scratch queue is deleted.
     const stop = new AbortController();
     const forget = platform.onStop((signal) => stop.abort(new StoppedError(signal, "before the last check")));
-    const report = await doctor({ broker, platform, declared, signal: stop.signal, onProgress }).finally(
+    const report = await doctor({ broker, platform, definition, signal: stop.signal, onProgress }).finally(
       forget,
     );
     stop.signal.throwIfAborted();

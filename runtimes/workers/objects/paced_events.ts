@@ -64,6 +64,7 @@ export class PacedEvents extends ObjectEvents implements SharedRequests {
     this.spend(1 + this.#broker.requests - broker.requests);
     this.#broker = broker;
     const survey = broker.survey?.bind(broker);
+    const noteDrain = broker.noteDrain?.bind(broker);
     return {
       name: broker.name,
       get capabilities() {
@@ -79,6 +80,7 @@ export class PacedEvents extends ObjectEvents implements SharedRequests {
           (_, call) => this.#paced(call),
         ),
       ...(survey && { survey: (...args) => this.#paced(() => survey(...args)) }),
+      ...(noteDrain && { noteDrain: (...args) => this.#paced(() => noteDrain(...args)) }),
       close: () => broker.close(),
     };
   }

@@ -1,56 +1,57 @@
 /**
- * Finds queues whose jobs nothing runs. It only counts jobs.
+ * Turns the diagnosis of the user's queues into findings. It only reads.
  *
  * @module
  */
-import type { BrokerQueue, QueueSizes } from "../../broker.ts";
-import { type Finding, ok, skipped, warning } from "../../diagnostics.ts";
+import type { BrokerQueue } from "../../broker.ts";
+import { type Finding, failed, ok, skipped, warning } from "../../diagnostics.ts";
 import { QueueAbsentError } from "../../errors.ts";
+import { FAULTS } from "../../worker/diagnosis/causes.ts";
+import { type DiagnosedApp, diagnoseQueues } from "../../worker/diagnosis/diagnose_queues.ts";
+import { lastDrainWords } from "../../worker/drain/report_words.ts";
+import { type QueueReading, readQueue } from "../../worker/history/activity.ts";
 import { failedFinding } from "./failure.ts";
 
 const CHECK = "backlog";
 
-/** A ready job counts as old after this many minutes. */
-const OLD_MINUTES = 10;
+export interface Backlog {
+  readonly reading: QueueReading;
+  /** The finding, unless the diagnosis has one. */
+  readonly otherwise: Finding;
+}
 
-/**
- * Opens one of the user's queues and checks it.
- *
- * @param isUnhandled true if the worker is known, and has no handler for the queue.
- */
-export async function checkBacklog(
-  queue: BrokerQueue,
-  isUnhandled: boolean,
-  wallNow: number,
-): Promise<Finding> {
+/** Opens one of the user's queues and reads it. Never rejects. */
+export async function readBacklog({ broker }: DiagnosedApp, queue: BrokerQueue): Promise<Backlog> {
+  const { name } = queue;
   try {
     await queue.open();
-    const overview = await queue.overview?.();
-    const sizes = overview?.sizes ?? (await queue.sizes?.());
-    if (sizes === undefined) return skipped(CHECK, `The broker cannot count the jobs of queue ${queue.name}`);
-    return judge(queue.name, sizes, isUnhandled, wallNow, overview?.jobOverdueMs);
+    const reading = await readQueue(broker, queue);
+    const { sizes } = reading;
+    const otherwise = sizes
+      ? ok(CHECK, `Queue ${name}: ${sizes.ready} ready, ${sizes.held} running`)
+      : skipped(CHECK, `The broker cannot count the jobs of queue ${name}`);
+    return { reading, otherwise };
   } catch (error) {
-    if (error instanceof QueueAbsentError) return ok(CHECK, `Queue ${queue.name} is not created yet`);
-    return failedFinding(CHECK, error);
+    const isAbsent = error instanceof QueueAbsentError;
+    const otherwise = isAbsent ? ok(CHECK, `Queue ${name} is not created yet`) : failedFinding(CHECK, error);
+    return { reading: { sizes: null }, otherwise };
   }
 }
 
-function judge(
-  name: string,
-  sizes: QueueSizes,
-  isUnhandled: boolean,
-  wallNow: number,
-  overdueMs = Infinity,
-): Finding {
-  const { ready, held, paused, rules, oldestAt = wallNow } = sizes;
-  const counts = `Queue ${name}: ${ready} ready, ${held} running`;
-  const minutes = Math.floor((wallNow - oldestAt) / 60_000);
-  if (Math.min(minutes, overdueMs / 60_000) < OLD_MINUTES) return ok(CHECK, counts);
-  const warn = (fix: string): Finding =>
-    warning(CHECK, `${counts}. The next job was enqueued ${minutes} minutes ago`, fix);
-  if (paused) return warn(`The queue is paused. Resume it, for example with \`eddy resume ${name}\``);
-  if (held > 0) return warn("The workers are behind. Add workers, or raise their concurrency or limits");
-  if (isUnhandled) return warn("This worker has no handler for the queue. Add one, or clear the queue");
-  const limits = rules === undefined ? "" : ". If one runs, raise the queue's limits";
-  return warn(`Start a worker, or check that the cron runs and drains this queue${limits}`);
+/** Returns a finding for each queue, after one for the last drain if that is known. */
+export async function checkBacklogs(
+  app: DiagnosedApp,
+  backlogs: ReadonlyMap<string, Backlog>,
+): Promise<Finding[]> {
+  const readings = new Map([...backlogs].map(([name, { reading }]) => [name, reading]));
+  const conditions = await diagnoseQueues(app, readings);
+  const findings = [...backlogs].map(([name, { otherwise }]) => {
+    const diagnosis = conditions.get(name)?.diagnosis;
+    if (diagnosis === undefined || otherwise.status === "failed") return otherwise;
+    const finding = FAULTS.some((cause) => cause === diagnosis.cause) ? failed : warning;
+    return finding(CHECK, `Queue ${name}: ${diagnosis.message}`, diagnosis.fix);
+  });
+  const drains = [...conditions.values()].flatMap(({ lastDrain }) => lastDrain ?? []);
+  const [last] = drains.sort((a, b) => b.at - a.at);
+  return last?.report ? [ok("drains", lastDrainWords(last, app.platform.wallNow())), ...findings] : findings;
 }

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { Broker } from "../../broker.ts";
 import {
   type Diagnostics,
   type Finding,
@@ -14,17 +13,14 @@ import {
   skipped,
 } from "../../diagnostics.ts";
 import type { Platform } from "../../platform.ts";
-import { checkBacklog } from "./backlog.ts";
+import type { DiagnosedApp } from "../../worker/diagnosis/diagnose_queues.ts";
+import { type Backlog, checkBacklogs, readBacklog } from "./backlog.ts";
 import { DOCTOR_CHECKS } from "./checks.ts";
 import { failedFinding, reasonOf } from "./failure.ts";
 import { cleanUp, DOCTOR_STOPPED, runCheck } from "./run_check.ts";
 import { SCRATCH_SETTINGS } from "./scratch.ts";
 
-export interface DoctorOptions {
-  readonly broker: Broker;
-  readonly platform: Platform;
-  /** The names of the worker's queues. Empty if no worker is known. */
-  readonly declared: readonly string[];
+export interface DoctorOptions extends DiagnosedApp {
   /** The `cursor` of the last report. Only the remaining checks run then. */
   readonly cursor?: number | undefined;
   /** After this many milliseconds, the report ends before the next check that sends jobs. Default never. */
@@ -58,7 +54,7 @@ const SPARE_REQUESTS = 8;
 
 /** Runs all checks. A broker's errors become findings. */
 export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
-  const { broker, platform, declared, cursor = 0, maxMs = Infinity, signal, onProgress } = options;
+  const { broker, platform, definition, cursor = 0, maxMs = Infinity, signal, onProgress } = options;
   const lastRequest = broker.requests + platform.limits.requests - SPARE_REQUESTS;
   const endsAt = platform.now() + maxMs;
   const diagnostics = broker.diagnostics?.(SCRATCH_SETTINGS.requestTimeoutMs);
@@ -102,16 +98,17 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
 
   listed ??= await listQueues(options);
   if (cursor < CHECK_NAMES.length) findings.push(...listed.findings);
+  const declared = definition?.queues.map(({ handler }) => handler.queue.name) ?? [];
+  const backlogs = new Map<string, Backlog>();
   const queues = [...new Set([...declared, ...listed.queues.filter(isUsersQueue)])];
   for (const name of queues.slice(at - CHECK_NAMES.length)) {
-    if (signal?.aborted) break;
-    if (at > cursor && broker.requests + BACKLOG_REQUESTS > lastRequest) return report(at);
+    if (signal?.aborted || (at > cursor && broker.requests + BACKLOG_REQUESTS > lastRequest)) break;
     const queue = broker.queue(name, { ...SCRATCH_SETTINGS, create: false });
-    const isUnhandled = declared.length > 0 && !declared.includes(name);
-    findings.push(await checkBacklog(queue, isUnhandled, platform.wallNow()));
+    backlogs.set(name, await readBacklog(options, queue));
     at += 1;
   }
-  return report();
+  findings.push(...(await checkBacklogs(options, backlogs)));
+  return report(at < CHECK_NAMES.length + queues.length && !signal?.aborted ? at : undefined);
 }
 
 /** Returns the warnings among these findings, or else one finding for all. */

@@ -20,7 +20,8 @@ import { Lingering } from "./lingering.ts";
 import { keepMemos, recallMemos } from "./local_memos.ts";
 import { OpeningRetries } from "./opening_retries.ts";
 import { type DrainDeps, type HostOptions, resolveDrainOptions } from "./options.ts";
-import { buildReport, type DrainReport, recordEnd } from "./report.ts";
+import { recordEnd, recordFailure } from "./record_end.ts";
+import { buildReport, type DrainReport } from "./report.ts";
 import { REQUESTS_PER_QUEUE, Turns } from "./turns.ts";
 
 export type { DrainEnd } from "../../job/running/job_budget.ts";
@@ -130,10 +131,18 @@ async function openAndDrain(
   if (remembers) recallMemos(queues, budget);
   const idle = new IdleQueues(loopDeps, loop);
   await idle.start();
+  const failWith = async (error: unknown): Promise<never> => {
+    await recordFailure(loopDeps, error, idle.drainNote);
+    throw error;
+  };
   const isCrowdedOut = budget.requests.limit < Math.min(limits.maxRequests, REQUESTS_PER_QUEUE);
   const turns = new Turns(loopDeps, loop, isCrowdedOut ? [] : idle.wanted);
-  const moreRequests = await turns.openFirst(limits.maxJobs, spent.requests);
-  budget.opened(moreRequests - opening.requests);
+  try {
+    const moreRequests = await turns.openFirst(limits.maxJobs, spent.requests);
+    budget.opened(moreRequests - opening.requests);
+  } catch (error) {
+    return await failWith(error);
+  }
 
   const isOutOfTime = await drain.run({
     times: definition,
@@ -173,13 +182,13 @@ async function openAndDrain(
   opening.close();
   keepMemos(queues, budget, loop.state.queues);
   if (log) loop.state.apart(() => warnings.report(log, isCrowdedOut));
-  if (drain.failure !== undefined) throw drain.failure;
+  if (drain.failure !== undefined) return await failWith(drain.failure);
   await turns.passOn();
-  if (turns.failure !== undefined) throw turns.failure;
+  if (turns.failure !== undefined) return await failWith(turns.failure);
   // An error matters more than the sizes and the history, which could use the last requests.
   if (events.errors?.lacksRequests) await events.errors.flush(budget.time.leftMs);
   const unopened = loop.state.queues.length + idle.count < queues.length ? "requests" : undefined;
   const cause = isOutOfTime ? "time" : signal?.aborted ? "signal" : unopened;
   const report = await buildReport(loop, { ...loopDeps, countsLeft, idle }, cause);
-  return await recordEnd(loop.recorders, report, budget, platform);
+  return await recordEnd(loopDeps, loop.recorders, report, idle.drainNote);
 }

@@ -30,6 +30,8 @@ export class IdleQueues {
   readonly #unknown = new Set<WorkerQueue>();
   /** Queues that have work, and wait to be opened in this order. */
   readonly wanted: WorkerQueue[] = [];
+  /** The note of the last drain, if the first survey has read it. */
+  drainNote: string | undefined;
   #surveys = 0;
   #pollAt = NEVER;
   /** The number of jobs that had ended when the last survey was sent. -1 if jobs may have come since. */
@@ -46,11 +48,12 @@ export class IdleQueues {
 
   /** Sorts the drain's queues into idle and wanted ones. Without a survey, all are wanted. */
   async start(): Promise<void> {
-    const { broker, queues, budget } = this.#deps;
+    const { broker, queues, budget, history } = this.#deps;
     const canSurvey = broker.survey !== undefined && budget.requests.has(LEAST_REQUESTS);
     const outlooks = canSurvey
-      ? await survey(this.#deps, queues, { withinMs: budget.time.leftMs })
+      ? await survey(this.#deps, queues, { withinMs: budget.time.leftMs, readsNote: history })
       : undefined;
+    this.drainNote = outlooks?.[0]?.drainNote;
     for (const [index, queue] of queues.entries()) this.#record(queue, outlooks?.[index]);
     budget.time.beginOpening();
     this.#planPoll();

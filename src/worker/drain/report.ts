@@ -10,10 +10,9 @@ import type { DrainEnd } from "../../job/running/job_budget.ts";
 import { isRateLimited, mayHaveKeyRate } from "../../loop/polling.ts";
 import type { BudgetView, QueueView } from "../../loop/views.ts";
 import type { Platform } from "../../platform.ts";
-import { settledWithin, withDeadline } from "../../util/async.ts";
+import { withDeadline } from "../../util/async.ts";
 import type { QueueEvents } from "../events.ts";
 import { DRAIN_COUNTS, type DrainCounts, drainCounts } from "../history/entries.ts";
-import type { HistoryRecorder } from "../history_recorder.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
 import type { IdleQueues } from "./idle_queues.ts";
@@ -192,33 +191,4 @@ function whyNothingCame(
 /** Where verdicts travel beside the claims, the last claim may not have known of a retry. */
 function dueAtOf({ can, dueAt, retryAt }: QueueView): number {
   return can.waits ? Math.min(dueAt, retryAt) : dueAt;
-}
-
-/** The longest time that a drain waits for its last notes, in milliseconds. */
-const FLUSH_WAIT_MS = 2_000;
-
-/**
- * Sends the notes that the history lacks, as far as the budget allows. Returns the report with those
- * requests.
- */
-export async function recordEnd(
-  recorders: readonly HistoryRecorder[],
-  report: DrainReport,
-  budget: BudgetView,
-  platform: Platform,
-): Promise<DrainReport> {
-  const { stopped } = report;
-  for (const recorder of recorders) recorder.warnOfRefusedEnds();
-  const busy = recorders.filter(({ isBehind, notedEnd }) => isBehind || notedEnd !== undefined);
-  // One queue with the right reason is enough, because readers prefer every other reason to "empty".
-  let due = busy.filter(
-    ({ isBehind, notedEnd }) => isBehind || (notedEnd !== stopped && notedEnd !== "empty"),
-  );
-  if (due.length === 0 && !busy.some(({ notedEnd }) => notedEnd === stopped)) due = busy.slice(0, 1);
-
-  const affordable = due.filter((_, index) => !budget.isRemote || budget.requests.has(index + 1));
-  const withinMs = Math.min(FLUSH_WAIT_MS, budget.time.leftMs);
-  if (affordable.length === 0 || withinMs <= 0) return report;
-  await settledWithin(platform, withinMs, Promise.all(affordable.map((one) => one.flush(stopped))));
-  return { ...report, requests: budget.requests.used, ms: Math.floor(budget.time.elapsedMs) };
 }

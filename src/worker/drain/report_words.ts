@@ -4,7 +4,26 @@
  * @module
  */
 import { counted } from "../../util/counted.ts";
+import { timeSpan } from "../../util/time_span.ts";
+import type { LastDrain } from "./last_drain.ts";
 import type { DrainReport } from "./report.ts";
+
+export const DRAIN_ENDS: Readonly<Record<DrainReport["stopped"], string>> = {
+  empty: "The queues were empty",
+  paused: "All jobs left are in paused queues",
+  limits: "The queues' limits keep back the jobs that are left",
+  signal: "It was stopped",
+  time: "Its time was used up",
+  requests: "Its requests were used up",
+  jobs: "It ran as many jobs as it may",
+};
+
+/** Returns when and why a drain ended, without a full stop. */
+export function lastDrainWords({ at, report, error }: LastDrain, now: number): string {
+  const when = now - at < 1_000 ? "just now" : `${timeSpan(now - at)} ago`;
+  if (report === undefined) return `The last drain failed ${when}. ${error}`;
+  return `The last drain ended ${when}, after ${counted(report.jobs, "job")}. ${DRAIN_ENDS[report.stopped]}`;
+}
 
 /** Returns a phrase for each count that is not 0. All count deliveries, so one run may be in several. */
 export function outcomesOf(report: DrainReport): string[] {

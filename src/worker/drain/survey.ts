@@ -13,25 +13,28 @@ interface SurveyOptions {
   readonly setUp?: readonly WorkerQueue[];
   /** The longest wait in milliseconds, if it is shorter than the request timeout. */
   readonly withinMs?: number;
+  /** True to read the first queue's note of the last drain. Default false. */
+  readonly readsNote?: boolean;
 }
 
 /** Returns an outlook for each queue, or undefined if the broker cannot tell. Never rejects. */
 export async function survey(
   deps: Pick<WorkerLoopDeps, "broker" | "platform" | "log" | "schedules">,
   queues: readonly WorkerQueue[],
-  { setUp = [], withinMs = Number.POSITIVE_INFINITY }: SurveyOptions = {},
+  { setUp = [], withinMs = Number.POSITIVE_INFINITY, readsNote = false }: SurveyOptions = {},
 ): Promise<readonly QueueOutlook[] | undefined> {
   const { broker, platform, schedules } = deps;
   if (broker.survey === undefined || queues.length === 0) return undefined;
   const timeoutMs = Math.min(withinMs, ...queues.map(({ options }) => options.settings.requestTimeoutMs));
   try {
     const asked = await Promise.all(
-      queues.map(async (queue) => {
+      queues.map(async (queue, index) => {
         const { name } = queue.handler.queue;
         const digest = (await schedules?.digestOf(name, deps)) ?? "";
         const { settings, keepDead } = queue.options;
         const [isSetUp, needsDueRecord] = [setUp.includes(queue), keepDead !== undefined];
-        return { name, rules: settings.rules ?? {}, digest, isSetUp, needsDueRecord };
+        const { rules = {} } = settings;
+        return { name, rules, digest, isSetUp, needsDueRecord, readsNote: readsNote && index === 0 };
       }),
     );
     return await withDeadline(platform, timeoutMs, broker.name, "survey", broker.survey(asked, timeoutMs));

@@ -15,8 +15,8 @@ import { isOfRuns } from "../../workflow/sweep.ts";
 import type { RunCounters } from "../events.ts";
 import { COUNTS, MINUTE_MS, minuteAt, named, readEntries, type StoredHistory } from "./entries.ts";
 
-/** A queue is undrained if its jobs wait for this long without a worker, in milliseconds. */
-const UNDRAINED_MS = 5 * MINUTE_MS;
+/** Work is late once it has waited for this long, in milliseconds. */
+export const LATE_MS: number = 5 * MINUTE_MS;
 
 export interface QueueReading extends Overdue {
   /** `null` if the broker cannot count jobs. */
@@ -25,6 +25,9 @@ export interface QueueReading extends Overdue {
   readonly stored?: StoredHistory | undefined;
   /** When a worker last had a job, in Unix milliseconds, or 0. Undefined if the broker cannot tell. */
   readonly lastAt?: number | undefined;
+  /** The same for the last end of an attempt. It can be a minute too late. */
+  readonly lastEndAt?: number | undefined;
+  readonly drainNote?: string | undefined;
 }
 
 /** The work of all workers and drains of a queue. */
@@ -55,14 +58,22 @@ export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<Que
   const overview = await queue.overview?.();
   if (overview === undefined) return { sizes: (await queue.sizes?.()) ?? null };
   const { history, lastClaimAt, ...reading } = overview;
-  if ((reading.recordOverdueMs ?? 0) >= UNDRAINED_MS) {
+  if ((reading.recordOverdueMs ?? 0) >= LATE_MS) {
     // Nobody waits for a sweep of the records of runs.
     const due = await queue.readRecords?.({ kind: "due" });
     if (due?.hasMore === false && due.records.every(isOfRuns)) reading.recordOverdueMs = undefined;
   }
   if (!hasHistory(broker, queue)) return { ...reading, lastAt: lastClaimAt };
   const stored = readEntries(history);
-  return { ...reading, stored, lastAt: stored.lastAt };
+  return { ...reading, stored, lastAt: stored.lastAt, lastEndAt: lastEndIn(stored) };
+}
+
+function lastEndIn({ minutes }: StoredHistory): number {
+  const ends = [...minutes].map(([minute, counts]) => {
+    const { done, retried, dead, runs } = named(COUNTS, counts);
+    return done + retried + dead + runs > 0 ? (minute + 1) * MINUTE_MS : 0;
+  });
+  return Math.max(0, ...ends);
 }
 
 /** Returns the field `activity` of a queue's report. It is left out while there is nothing to report. */
@@ -106,7 +117,8 @@ export function averageOf(sum: number, count: number): number | null {
   return count === 0 ? null : Math.round((sum / count) * 100) / 100;
 }
 
-function undrainedFor(
+/** Returns for how long work has waited without a worker or a drain. Undefined if it is not late. */
+export function undrainedFor(
   sizes: QueueSizes,
   overdue: Overdue,
   lastAt: number,
@@ -117,5 +129,5 @@ function undrainedFor(
   const hasJob = oldestAt !== undefined && (ready !== waiting || held > 0);
   const jobMs = hasJob ? (overdue.jobOverdueMs ?? wallNow - oldestAt) : 0;
   const ms = Math.round(Math.min(Math.max(jobMs, overdue.recordOverdueMs ?? 0), wallNow - lastAt));
-  return !paused && ms >= UNDRAINED_MS + (rules?.rate?.perMs ?? 0) ? ms : undefined;
+  return !paused && ms >= LATE_MS + (rules?.rate?.perMs ?? 0) ? ms : undefined;
 }

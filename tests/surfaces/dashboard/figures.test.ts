@@ -126,13 +126,11 @@ test("examples of the API have a real queue", () => {
 
 test("concerns name what is wrong, the most urgent first", () => {
   const now = 1_000_000;
-  const late = { ...queueWith({}, { ready: 3, oldestAt: now - 600_000 }), queue: "late" };
   const paused = { ...queueWith({}, { ready: 1, paused: true, dead: 2 }), queue: "paused" };
   const dead = { ...queueWith({}, { dead: 1 }), queue: "dead" };
-  const { queues } = boardOf([queueWith({}), dead, late, paused], [], undefined, now);
+  const { queues } = boardOf([queueWith({}), dead, paused], [], undefined, now);
   expect(concernsOf(queues).map(({ queue, reasons }) => [queue, ...reasons])).toEqual([
     ["paused", "paused, 1 job waits", "2 failed jobs"],
-    ["late", "10 min behind"],
     ["dead", "1 failed job"],
   ]);
 });
@@ -194,14 +192,4 @@ test("schemas of the API's description are shown like types, also if they contai
   expect(text).toStartWith('{\n  // Its name\n  id: string\n  state?: "ready" | "dead"\n  next?: {\n');
   expect(text).toContain("next?: …");
   expect(text).toEndWith("}[]");
-});
-
-test("a delayed job that has just come due is no concern, but a schedule that nothing runs is", () => {
-  const idle = { lastAt: null, donePerMinute: 0, failedPerMinute: 0, runMs: null };
-  const delayed = { ...queueWith({}, { ready: 1, oldestAt: 0 }), activity: { ...idle, overdueMs: 1_000 } };
-  const stopped = { ...queueWith({}), queue: "stopped", activity: { ...idle, undrainedMs: 600_000 } };
-  const { queues } = boardOf([delayed, stopped], [], undefined, 1_000_000);
-  expect(concernsOf(queues).flatMap(({ reasons }) => reasons)).toEqual([
-    "not drained for 10 min, a schedule is due",
-  ]);
 });

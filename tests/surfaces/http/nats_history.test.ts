@@ -5,7 +5,6 @@ import { picture } from "../../../runtimes/cli/top/picture.ts";
 import { readBroker } from "../../../runtimes/cli/top/readings.ts";
 import { RecentReadings } from "../../../runtimes/cli/top/recent.ts";
 import type { Queue } from "../../../src/http/dashboard/page/api.ts";
-import { boardOf, concernsOf } from "../../../src/http/dashboard/page/board.ts";
 import { defineWorker, drain, queue } from "../../../src/mod.ts";
 import { every, Schedules, schedules } from "../../../src/schedules/mod.ts";
 import { LONG, natsForFile } from "../../support/nats_fixture.ts";
@@ -49,7 +48,7 @@ function scene() {
       );
       const metric = new RegExp(`undrained_seconds\\{queue="${work.name}"\\} (.+)`);
       return {
-        page: concernsOf(boardOf(queues, [], undefined, at).queues)[0]?.reasons[0],
+        page: queues[0]?.diagnosis?.message,
         top: /not drained/.exec(top.join())?.[0],
         minutes: Math.floor(Number(metric.exec((await ask(app, "/metrics")).text)?.[1]) / 60),
       };
@@ -58,7 +57,7 @@ function scene() {
 }
 
 function stopped(work: string) {
-  const page = expect.stringMatching(new RegExp(`^not drained for .+, ${work}`));
+  const page = expect.stringMatching(new RegExp(`^${work}( waiting)?, not drained for `));
   return { page, top: "not drained", minutes: expect.closeTo(7, -1) };
 }
 
@@ -89,7 +88,7 @@ test("an overdue schedule shows until a drain runs", async () => {
   const { work, earlier, shown, drain } = scene();
   const { broker } = await earlier();
   await new Schedules({ broker, platform: realPlatform }).set(every("often", "1s", work, 1));
-  expect(await shown()).toEqual(stopped("a schedule is due"));
+  expect(await shown()).toEqual(stopped("A schedule is due"));
   await drain();
   expect(await shown()).toMatchObject({ top: undefined, minutes: 0 });
 });

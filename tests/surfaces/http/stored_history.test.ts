@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { picture } from "../../../runtimes/cli/top/picture.ts";
 import { readBroker } from "../../../runtimes/cli/top/readings.ts";
 import { RecentReadings } from "../../../runtimes/cli/top/recent.ts";
-import { boardOf, concernsOf } from "../../../src/http/dashboard/page/board.ts";
+import { boardOf } from "../../../src/http/dashboard/page/board.ts";
 import { defineWorker, queue } from "../../../src/mod.ts";
 import { HistoryWorld, MINUTE } from "../../support/history_world.ts";
 import { ask, openApp, post } from "./fixture.ts";
@@ -65,7 +65,7 @@ test("a waiting queue has a warning until something drains it", async () => {
   expect(await undrainedMs(world)).toBeUndefined();
   await world.platform.pass(2 * MINUTE);
   const board = boardOf((await world.poll(definition)).queues, [], undefined, world.platform.wallNow());
-  expect(concernsOf(board.queues)[0]?.reasons[0]).toMatch(/^not drained for 6 min, 9 jobs/);
+  expect(board.queues[0]?.diagnosis?.message).toMatch(/^9 jobs waiting, not drained for 6 min/);
   expect(await top(world)).toContain("not drained for 6m");
   expect((await world.get(definition, "/metrics")).text).toContain('undrained_seconds{queue="work"} 360.');
   await world.drain(definition, { maxJobs: 1 });

@@ -8,6 +8,7 @@ import { useEffect, useReducer, useState } from "preact/hooks";
 import type { QueueRules, QueueSizes } from "../../../broker.ts";
 import type { JobDetails } from "../../../producer/single_jobs.ts";
 import { idToSegment } from "../../../util/id_paths.ts";
+import type { QueueCondition } from "../../../worker/diagnosis/diagnose_queues.ts";
 import type { DrainReport } from "../../../worker/drain/drain.ts";
 import { joinDrains, type PastDrain } from "../../../worker/drain/past_drains.ts";
 import type { QueueStats } from "../../../worker/events.ts";
@@ -15,7 +16,7 @@ import type { QueueActivity } from "../../../worker/history/activity.ts";
 import { afterPause } from "./attention.ts";
 
 /** One queue of `GET /v1/queues`. */
-export interface Queue {
+export interface Queue extends QueueCondition {
   readonly queue: string;
   readonly sizes: (QueueSizes & { readonly oldestAt?: number }) | null;
   readonly stats: QueueStats | null;

@@ -5,7 +5,7 @@
  */
 import type { QueueStats } from "../../../worker/events.ts";
 import type { History, Queue, QueueHistory } from "./api.ts";
-import { count, counted, duration, waiting } from "./format.ts";
+import { count, counted, waiting } from "./format.ts";
 
 /** The counters of all queues at one time. */
 export interface Sample {
@@ -94,6 +94,8 @@ export interface Board {
   readonly history: History | undefined;
   readonly drains: History["drains"];
   readonly notKeptBy: History["notKeptBy"];
+  /** The last drain of any queue. It may be one that `drains` lacks. */
+  readonly lastDrain: Queue["lastDrain"];
 }
 
 /** Joins what is known of the queues. */
@@ -107,6 +109,7 @@ export function boardOf(
     history: history?.queues.length === 0 ? undefined : history,
     drains: history?.drains ?? [],
     notKeptBy: history?.notKeptBy,
+    lastDrain: queues.flatMap(({ lastDrain }) => lastDrain ?? []).sort((a, b) => b.at - a.at)[0],
     queues: queues.map((one) => {
       const own = history?.queues.find(({ queue }) => queue === one.queue);
       const oldestAt = one.sizes?.oldestAt;
@@ -163,15 +166,9 @@ interface Concern {
   readonly reasons: readonly string[];
   /** Where to look. */
   readonly state: "dead" | undefined;
-  readonly action: string | undefined;
 }
 
-const NOT_TAKEN = "Check that its worker or cron runs.";
-const BEHIND = "Check its workers and its limits.";
-
-/** A job that waits for longer than this is worth a word. */
-const LATE_MS = 5 * 60_000;
-/** So is a queue where at least this share of the attempts of some minutes failed, if they were not few. */
+/** A queue is worth a word if at least this share of the attempts of some minutes failed, and not few. */
 const FAILING_SHARE = 0.2;
 const FAILING_MINUTES = 10;
 const LEAST_ATTEMPTS = 10;
@@ -187,23 +184,17 @@ function failingOf(own: QueueHistory | undefined): string | undefined {
 
 /** Returns the queues that a person should look at, the most urgent first. */
 export function concernsOf(queues: readonly BoardQueue[]): readonly Concern[] {
-  const concerns = queues.flatMap(({ queue, sizes, activity, history, oldestMs = 0 }) => {
+  const concerns = queues.flatMap(({ queue, sizes, history }) => {
     const { dead = 0, ready = 0, paused = false } = sizes ?? {};
-    const behindMs = activity?.overdueMs ?? oldestMs;
-    const work = ready === 0 ? "a schedule is due" : waiting(ready, "job");
     const reasons: string[] = [];
     if (paused) reasons.push(ready === 0 ? "paused" : `paused, ${waiting(ready, "job")}`);
-    else if (activity?.undrainedMs !== undefined)
-      reasons.push(`not drained for ${duration(activity.undrainedMs)}, ${work}`);
-    else if (behindMs > LATE_MS) reasons.push(`${duration(behindMs)} behind`);
-    const action = paused || reasons.length === 0 ? undefined : activity?.undrainedMs ? NOT_TAKEN : BEHIND;
     const failing = failingOf(history);
     if (failing !== undefined) reasons.push(failing);
     const urgency = reasons.length * 1e9 + dead;
     if (dead > 0) reasons.push(counted(dead, "failed job"));
     return reasons.length === 0
       ? []
-      : [{ queue, reasons, action, urgency, state: dead > 0 ? ("dead" as const) : undefined }];
+      : [{ queue, reasons, urgency, state: dead > 0 ? ("dead" as const) : undefined }];
   });
   return concerns.sort((a, b) => b.urgency - a.urgency);
 }

@@ -5,6 +5,7 @@
  */
 
 import type { QueueRules } from "../../../broker.ts";
+import { timeSpan } from "../../../util/time_span.ts";
 
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
@@ -31,19 +32,10 @@ export function average(value: number): string {
 }
 
 const SECOND = 1_000;
-const MINUTE = 60 * SECOND;
 
-/** Returns a length of time with one or two units: `14 ms`, `1.2 s`, `3 min`, `2 h 5 min`, `3 days`. */
+/** Like `timeSpan`, with the fractions of a millisecond. */
 export function duration(ms: number): string {
-  if (ms < 1) return `${FEW_DIGITS.format(Math.max(0, ms))} ms`;
-  if (ms < SECOND) return `${Math.round(ms)} ms`;
-  if (ms < 10 * SECOND) return `${(ms / SECOND).toFixed(1).replace(".0", "")} s`;
-  if (ms < 2 * MINUTE) return `${Math.round(ms / SECOND)} s`;
-  const minutes = Math.round(ms / MINUTE);
-  const hours = Math.floor(minutes / 60);
-  if (hours === 0) return `${minutes} min`;
-  if (hours >= 24) return counted(Math.round(hours / 24), "day");
-  return `${hours} h${minutes % 60 === 0 ? "" : ` ${minutes % 60} min`}`;
+  return ms < 1 ? `${FEW_DIGITS.format(Math.max(0, ms))} ms` : timeSpan(ms);
 }
 
 /** Returns how far a time is from now: `3 min ago`, `in 2 h`. */

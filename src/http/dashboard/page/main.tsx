@@ -166,7 +166,7 @@ function Page({ board, route: { path, query }, range, isStale }: PageProps) {
   if (section === "runs" && tab !== "") return <JobPage key={`${name}/${tab}`} queue={name} id={tab} />;
   if (section === "runs") return <RunsPage query={query} queues={names} />;
   if (section === "schedules") return <SchedulesPage queues={names} />;
-  if (section === "drains") return <DrainsPage drains={board.drains} notKeptBy={board.notKeptBy} />;
+  if (section === "drains") return <DrainsPage board={board} />;
   if (section === "api") return <ApiPage queue={names[0]} />;
   if (section === "find") return <FindPage key={search} queues={board.queues} text={search} />;
   const queue = section === "queues" ? board.queues.find((one) => one.queue === name) : undefined;

@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { take } from "../../../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../../../adapters/memory.ts";
+import { createJobs, queue } from "../../../../runtimes/app/mod.ts";
 import type { Broker, BrokerQueue, NewJob } from "../../../../src/broker.ts";
 import { scratchName } from "../../../../src/diagnostics.ts";
 import { BrokerError, BrokerRefusedError } from "../../../../src/errors.ts";
@@ -206,22 +207,23 @@ test("checks of a broker whose claims never end leave requests for their clean-u
     { get: () => requests },
   );
   const free = { ...platform, limits: { ...platform.limits, requests: 50 } };
-  const { findings, cursor } = await doctor({ broker, platform: free, declared: [] });
+  const { findings, cursor } = await doctor({ broker, platform: free });
   expectProblems(findings, /^failed round-trip: .*did not come to an end/);
   expect([requests, cursor, await broker.queues()]).toEqual([42, 1, []]);
 });
 
 test("says why old jobs wait", async () => {
   const broker = brokerWith();
-  const declared = ["idle", "paused", "busy"];
+  const queues = ["idle", "paused", "busy"].map((name) => queue(name).handle(() => {}));
+  const definition = createJobs({ queues, history: false }).worker();
   await queueWithJobs(broker, "idle");
   await (await queueWithJobs(broker, "paused")).pause?.();
   await take(await queueWithJobs(broker, "busy"), 1);
   await queueWithJobs(broker, "renamed");
-  expectProblems(await examine(broker, { declared }));
+  expectProblems(await examine(broker, { definition }));
   expectProblems(
-    await examine(broker, { declared, platform: { ...platform, wallNow: () => Date.now() + 3_600_000 } }),
-    /Queue idle: 2 ready.*60 minutes ago\. Start a worker/,
+    await examine(broker, { definition, platform: { ...platform, wallNow: () => Date.now() + 3_600_000 } }),
+    /Queue idle: 2 jobs waiting, 1 h behind.*Start a worker/,
     /eddy resume paused/,
     /Queue busy.*Add workers/,
     /Queue renamed.*no handler/,

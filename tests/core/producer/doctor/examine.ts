@@ -13,7 +13,7 @@ export const platform = { ...bunPlatform(), inspect: undefined, emptyContext: un
 
 /** Runs the doctor in this process. */
 export async function examine(broker: Broker, options: Partial<DoctorOptions> = {}) {
-  return (await doctor({ broker, platform, declared: [], ...options })).findings;
+  return (await doctor({ broker, platform, ...options })).findings;
 }
 
 /** The checks that send jobs, and their clean-up. */

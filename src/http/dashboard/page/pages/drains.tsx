@@ -4,22 +4,15 @@
  * @module
  */
 import type { JSX } from "preact";
-import { outcomesOf } from "../../../../worker/drain/report_words.ts";
-import type { DrainReport, History } from "../api.ts";
+import { DRAIN_ENDS, outcomesOf } from "../../../../worker/drain/report_words.ts";
+import type { DrainReport } from "../api.ts";
+import type { Board } from "../board.ts";
 import { average, clock, counted, duration, fromNow, isoTime } from "../format.ts";
+import { LastDrainLine } from "../parts/diagnosis.tsx";
 
-const REASONS: Record<DrainReport["stopped"], string> = {
-  empty: "The queues were empty",
-  paused: "All jobs left are in paused queues",
-  limits: "The queues' limits keep back the jobs that are left",
-  signal: "It was stopped",
-  time: "Its time was used up",
-  requests: "Its requests were used up",
-  jobs: "It ran as many jobs as it may",
-};
-
-export function DrainsPage(props: Pick<History, "drains" | "notKeptBy">): JSX.Element {
-  const drains = [...props.drains].sort((a, b) => b.at - a.at);
+export function DrainsPage({ board }: { readonly board: Board }): JSX.Element {
+  const { lastDrain, notKeptBy } = board;
+  const drains = [...board.drains].sort((a, b) => b.at - a.at);
   const longestMs = Math.max(1, ...drains.map(({ report }) => report.ms));
   return (
     <>
@@ -28,13 +21,14 @@ export function DrainsPage(props: Pick<History, "drains" | "notKeptBy">): JSX.El
         A drain runs jobs until its queues are empty or its budget is used up. A run of a workflow counts
         again after each wait.
       </p>
-      {props.notKeptBy !== undefined ? (
+      <LastDrainLine drain={lastDrain} />
+      {notKeptBy !== undefined ? (
         <p class="empty">
-          The {props.notKeptBy} broker keeps no history. Only drains that this process has run through its
-          HTTP API can appear here.
+          The {notKeptBy} broker keeps no history. Earlier drains only appear here if this process has run
+          them through its HTTP API.
         </p>
       ) : (
-        drains.length === 0 && <p class="empty">No drain has been recorded yet.</p>
+        drains.length === 0 && <p class="empty">No drain with jobs has been recorded yet.</p>
       )}
       <ol class="drains">
         {drains.map(({ id, at, report }) => (
@@ -76,7 +70,7 @@ function Drain({ at, longestMs, ...report }: DrainProps) {
         </p>
       </div>
       <p class="end">
-        {REASONS[stopped]}.{" "}
+        {DRAIN_ENDS[stopped]}.{" "}
         {left !== null && left > 0 && `${counted(left, "job")} ${left === 1 ? "is" : "are"} left. `}
         {nextDueMs !== null &&
           `The next could run ${nextDueMs < 1_000 ? "at once" : `${duration(nextDueMs)} later`}.`}

@@ -23,6 +23,7 @@ import { type Board, type BoardQueue, failedAttempts, quotient, summed } from ".
 import { average, count, duration, rulesText, waiting } from "../format.ts";
 import { Chart, Range, type RangeProps } from "../parts/chart.tsx";
 import { ClaimPicture } from "../parts/claim.tsx";
+import { Diagnosis, LastDrainLine } from "../parts/diagnosis.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Keys } from "../parts/keys.tsx";
 import { Totals } from "../parts/totals.tsx";
@@ -167,7 +168,7 @@ function JobActions({ queue, state, search, jobs }: JobActionsProps) {
 type OverviewProps = Pick<QueuePageProps, "board" | "queue" | "range">;
 
 function Overview({ board: { history }, queue, range }: OverviewProps) {
-  const { queue: name, stats, rates, sizes, activity, oldestMs, waitedMs, jobMs, history: own } = queue;
+  const { queue: name, stats, rates, sizes, diagnosis, oldestMs, waitedMs, jobMs, history: own } = queue;
   const time = { from: history?.from ?? 0, stepMs: history?.stepMs ?? 60_000, steps: range.minutes };
   const ratio = (title: string, label: string, values: ReturnType<typeof quotient>) => (
     <Chart
@@ -179,12 +180,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
   );
   return (
     <>
-      {activity?.undrainedMs !== undefined && (
-        <p class="problem">
-          Nothing has drained this queue for {duration(activity.undrainedMs)}. Check that its worker or its
-          cron trigger runs.
-        </p>
-      )}
+      <Diagnosis diagnosis={diagnosis} />
       {stats === null && own === undefined ? (
         <p class="empty">No worker runs beside this page, so there are no times and rates.</p>
       ) : (
@@ -204,6 +200,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
           `${waiting(sizes.waiting, "ready job")} for another job of the same key. `}
         {sizes?.rules !== undefined && `Limits: ${rulesText(sizes.rules)}.`}
       </p>
+      {diagnosis === undefined && <LastDrainLine drain={queue.lastDrain} />}
       <Keys queue={name} />
       {(sizes?.dead ?? 0) > 0 && <LastFailures queue={name} total={sizes?.dead ?? 0} />}
       {own !== undefined && (

@@ -25,7 +25,7 @@ export function QueuesPage({ board, range, isStale }: QueuesPageProps): JSX.Elem
   const { queues, history } = board;
   return (
     <>
-      <ProblemList queues={queues} isStale={isStale} />
+      <ProblemList queues={queues} lastDrain={board.lastDrain} isStale={isStale} />
       <div class="bar">
         <Totals figures={figuresOf(board)} />
         {history !== undefined && <Range {...range} />}

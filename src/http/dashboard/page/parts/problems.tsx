@@ -8,10 +8,11 @@ import { useMemo, useState } from "preact/hooks";
 import type { Problem, ProblemKind, Remedy } from "../../../../producer/problems.ts";
 import type { QueueProblems } from "../../../problems.ts";
 import { type ApiError, call, queuePath, usePolled } from "../api.ts";
-import { type BoardQueue, concernsOf } from "../board.ts";
+import { type BoardQueue, concernsOf, total } from "../board.ts";
 import { capital, clock, count, counted, firstLine, fromNow, searchOf, withoutName } from "../format.ts";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
+import { Diagnoses, LastDrainLine } from "./diagnosis.tsx";
 
 const POLL_MS = 20_000;
 /** So many queues are shown at first, and so many groups. */
@@ -76,11 +77,12 @@ function gapsOf(queues: readonly BoardQueue[], checks: readonly Check[]): string
 
 interface ProblemsProps {
   readonly queues: readonly BoardQueue[];
+  readonly lastDrain: BoardQueue["lastDrain"];
   /** True if the last poll of the queues has failed. */
   readonly isStale: boolean;
 }
 
-export function ProblemList({ queues, isStale }: ProblemsProps): JSX.Element {
+export function ProblemList({ queues, lastDrain, isStale }: ProblemsProps): JSX.Element {
   const [isWhole, setWhole] = useState(false);
   const checks = useChecks(queues);
   if (queues.length === 0) return <h1 tabIndex={-1}>There are no queues yet</h1>;
@@ -91,9 +93,12 @@ export function ProblemList({ queues, isStale }: ProblemsProps): JSX.Element {
   const concerns = concernsOf(queues);
   const storeError = checks?.find((check) => check.storeError)?.storeError;
   const gaps = gapsOf(queues, checks ?? []);
-  const troubled = new Set([...concerns, ...groups].map(({ queue }) => queue)).size;
+  const diagnosed = queues.filter(({ diagnosis }) => diagnosis !== undefined);
+  const troubled = new Set([...diagnosed, ...concerns, ...groups].map(({ queue }) => queue)).size;
   const isFine = checks !== undefined && !isStale && !storeError && troubled + gaps.length === 0;
-  const hidden = isWhole ? 0 : Math.max(0, concerns.length - FIRST) + Math.max(0, groups.length - FIRST);
+  const hidden = isWhole
+    ? 0
+    : total([diagnosed, concerns, groups].map(({ length }) => Math.max(0, length - FIRST)));
   const most = isWhole ? undefined : FIRST;
 
   let title = checks === undefined ? "Checking the queues…" : "Not everything could be checked";
@@ -105,12 +110,13 @@ export function ProblemList({ queues, isStale }: ProblemsProps): JSX.Element {
       <h1 tabIndex={-1}>{title}</h1>
       {isFine && <p class="intro">Nothing is failing, blocked, paused or more than five minutes late.</p>}
       {storeError && <p class="cause">{firstLine(storeError, 500)}</p>}
+      <Diagnoses queues={diagnosed.slice(0, most)} />
+      {diagnosed.length === 0 && <LastDrainLine drain={lastDrain} />}
       <ul>
-        {concerns.slice(0, most).map(({ queue, reasons, state, action }) => (
+        {concerns.slice(0, most).map(({ queue, reasons, state }) => (
           <li key={queue}>
             <a href={linkTo(["queues", queue, ...(state === undefined ? [] : [state])])}>
               <strong>{queue}</strong> {reasons.join(", ")}
-              {action && `. ${action}`}
             </a>
           </li>
         ))}

@@ -1,0 +1,140 @@
+/**
+ * Finds out why a queue's jobs do not run, and names the cure. The rules are in order of precedence. Pure.
+ *
+ * @module
+ */
+import type { QueueSizes } from "../../broker.ts";
+import type { DrainEnd } from "../../job/running/job_budget.ts";
+import { counted } from "../../util/counted.ts";
+import { timeSpan } from "../../util/time_span.ts";
+import { type LastDrain, NOTE_EVERY_MS } from "../drain/last_drain.ts";
+import { lastDrainWords } from "../drain/report_words.ts";
+import { LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";
+
+/** With one of these causes, the app can run no job. */
+export const FAULTS = ["options-refused", "worker-stopped", "drain-failed"] as const;
+export const CAUSES = [
+  ...FAULTS,
+  "paused",
+  "no-handler",
+  "not-drained",
+  "long-job",
+  "budget",
+  "limits",
+  "behind",
+] as const;
+
+export interface QueueDiagnosis {
+  readonly cause: (typeof CAUSES)[number];
+  /** What is wrong, for people. */
+  readonly message: string;
+  readonly fix: string;
+}
+
+export interface QueueFacts extends QueueReading {
+  readonly name: string;
+  /** The handler's slots in one worker. 0 if the app has no handler, and undefined if the app is unknown. */
+  readonly concurrency: number | undefined;
+  /** Why the broker refuses the queue's options. */
+  readonly refusal: string | undefined;
+  /** Why the worker beside the app has ended. */
+  readonly workerError: string | undefined;
+  readonly lastDrain: LastDrain | undefined;
+}
+
+/** A failing cron renews its note within this time, in milliseconds. */
+const FAILING_MS: number = 3 * NOTE_EVERY_MS;
+
+const START_ONE =
+  "Start a worker, or check that the cron runs and drains this queue. If it throws, its log has the error";
+const ON_WORKERS =
+  'On Cloudflare\'s paid plan, pass plan: "paid" to createJobs. On its free plan, bind EDDY_DRAINS';
+const BUDGET_FIXES: Readonly<Partial<Record<DrainEnd, string>>> = {
+  requests: `If you have set budget.maxRequests, raise it. ${ON_WORKERS}`,
+  jobs: `If you have set budget.maxJobs, raise it. ${ON_WORKERS}`,
+  time: "Raise budget.maxTime, or the handler's concurrency and any limits. Or start drains more often",
+};
+
+/** Returns undefined if nothing is wrong. */
+export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undefined {
+  const { sizes, lastAt, jobOverdueMs } = facts;
+  const undrainedMs = sizes && lastAt !== undefined ? undrainedFor(sizes, facts, lastAt, now) : undefined;
+  const fault = faultOf(facts, undrainedMs, now);
+  if (fault !== undefined || sizes === null) return fault;
+  const lateMs = sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt);
+  if (lateMs < LATE_MS && undrainedMs === undefined) return undefined;
+  const work = sizes.ready === 0 ? "A schedule is due" : `${counted(sizes.ready, "job")} waiting`;
+  const delay =
+    undrainedMs === undefined ? `${timeSpan(lateMs)} behind` : `not drained for ${timeSpan(undrainedMs)}`;
+  const [cause, why, fix] = whyLate(facts, sizes, undrainedMs !== undefined, now);
+  return { cause, message: `${work}, ${delay}. ${why}`, fix };
+}
+
+function faultOf(
+  { refusal, workerError, lastDrain, concurrency }: QueueFacts,
+  undrainedMs: number | undefined,
+  now: number,
+): QueueDiagnosis | undefined {
+  if (refusal !== undefined) {
+    const message = `Workers and drains cannot start. ${refusal}`;
+    return { cause: "options-refused", message, fix: "Change that, and deploy again" };
+  }
+  if (workerError !== undefined && concurrency !== 0) {
+    const message = `The worker has stopped. ${workerError}`;
+    return {
+      cause: "worker-stopped",
+      message,
+      fix: "Remove that cause if it remains, and restart the process",
+    };
+  }
+  if (lastDrain?.error === undefined || (now - lastDrain.at > FAILING_MS && undrainedMs === undefined))
+    return undefined;
+  const fix = "Remove that cause, and check that the cron runs";
+  return { cause: "drain-failed", message: lastDrainWords(lastDrain, now), fix };
+}
+
+type Why = readonly [cause: QueueDiagnosis["cause"], why: string, fix: string];
+
+function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now: number): Why {
+  const { name, concurrency, lastAt, lastEndAt, lastDrain } = facts;
+  const { held, paused, rules } = sizes;
+  if (paused) return ["paused", "The queue is paused", `Resume it, for example with \`eddy resume ${name}\``];
+
+  const drained = lastDrain ? lastDrainWords(lastDrain, now) : "No drain has been recorded";
+  const report = lastDrain && now - lastDrain.at < LATE_MS + NOTE_EVERY_MS ? lastDrain.report : undefined;
+  const isStuck = held > 0 && !isUndrained && lastEndAt !== undefined && now - lastEndAt >= LATE_MS;
+  if (isStuck || (report?.stopped === "time" && report.abandoned > 0)) {
+    const why = isStuck
+      ? "A handler is running, but no job has ended lately"
+      : "A handler outlasted the last drain";
+    const fix =
+      "If it hangs, set the handler's timeout and deploy. If it is rightly long, raise its concurrency";
+    return ["long-job", why, isStuck ? fix : `${fix} and budget.maxTime`];
+  }
+  const budgetFix = report && BUDGET_FIXES[report.stopped];
+  if (budgetFix !== undefined)
+    return ["budget", drained, isUndrained ? `${budgetFix}. Also check that the cron still runs` : budgetFix];
+  const limit = !isUndrained || report?.stopped === "limits" ? limitOf(sizes, concurrency) : undefined;
+  if (limit !== undefined) return ["limits", ...limit];
+  if (concurrency === 0 && (isUndrained || (lastAt === undefined && held === 0)))
+    return ["no-handler", "This worker has no handler for the queue", "Add one, or clear the queue"];
+  if (isUndrained || held === 0) return ["not-drained", drained, START_ONE];
+  const limits = rules === undefined ? "" : " and its limits";
+  return ["behind", "The workers are busy", `Add workers, or raise the handler's concurrency${limits}`];
+}
+
+/** Returns the limit that keeps the jobs back, with its cure. A rate does so if slots stay free. */
+function limitOf(
+  { ready, held, waiting, rules = {} }: QueueSizes,
+  concurrency: number | undefined,
+): readonly [why: string, fix: string] | undefined {
+  if (waiting === ready) {
+    const fix = "Raise limits.perKey, or resume a paused key. An ordered key also waits for its retries";
+    return ["They wait for other jobs of their keys", fix];
+  }
+  if (held >= (rules.running ?? Infinity))
+    return [`The queue's limit of ${counted(held, "running job")} is reached`, "Raise limits.running"];
+  if (rules.rate !== undefined && held < (concurrency || 1))
+    return ["The queue's rate keeps them back", "Raise limits.rate"];
+  return undefined;
+}

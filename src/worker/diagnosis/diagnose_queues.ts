@@ -1,0 +1,74 @@
+/**
+ * The one diagnosis that the dashboard and the doctor show. It gathers the facts of each queue from
+ * readings that the caller has already, so it makes no request.
+ *
+ * @module
+ */
+import type { Broker } from "../../broker.ts";
+import type { WorkerDefinition } from "../../define/worker.ts";
+import type { Platform } from "../../platform.ts";
+import { type DrainNote, fromNote, type LastDrain } from "../drain/last_drain.ts";
+import { drainsOf, joinDrains } from "../drain/past_drains.ts";
+import type { QueueReading } from "../history/activity.ts";
+import { refusedQueues } from "../start_checks.ts";
+import { diagnose, type QueueDiagnosis } from "./causes.ts";
+
+export interface DiagnosedApp {
+  readonly broker: Broker;
+  readonly platform: Platform;
+  /** Undefined if the app's code is unknown. */
+  readonly definition?: WorkerDefinition | undefined;
+  /** Why the worker beside the app has ended. */
+  readonly workerError?: string | undefined;
+}
+
+export interface QueueCondition {
+  /** Why the queue's jobs do not run, and what helps. Left out if nothing is wrong. */
+  readonly diagnosis?: QueueDiagnosis;
+  /** Left out if no drain is known. */
+  readonly lastDrain?: LastDrain;
+}
+
+/** Returns the condition of each queue. Pass all queues of the app, because one has the note for all. */
+export async function diagnoseQueues(
+  { broker, platform, definition, workerError }: DiagnosedApp,
+  readings: ReadonlyMap<string, QueueReading>,
+): Promise<ReadonlyMap<string, QueueCondition>> {
+  const refused = await refusedQueues(definition, broker, platform);
+  const slots = new Map(definition?.queues.map((one) => [one.handler.queue.name, one.options.concurrency]));
+  // Without a history, the broker's entries are those of an earlier deploy.
+  const isRecorded = definition?.history !== false;
+  const drains = isRecorded ? knownDrains(readings, [...slots.keys()]) : [];
+  const conditions = [...readings].map(([name, reading]): [string, QueueCondition] => {
+    const last = drains.findLast(({ queues }) => queues?.includes(name) ?? true);
+    const lastDrain = last && { at: last.at, report: last.report, error: last.error };
+    const facts = {
+      ...reading,
+      ...(!isRecorded && { lastAt: undefined, lastEndAt: undefined }),
+      name,
+      concurrency: definition && (slots.get(name) ?? 0),
+      refusal: refused.get(name),
+      workerError,
+      lastDrain,
+    };
+    const diagnosis = diagnose(facts, platform.wallNow());
+    return [name, { ...(diagnosis && { diagnosis }), ...(lastDrain && { lastDrain }) }];
+  });
+  return new Map(conditions);
+}
+
+/**
+ * Returns the drains of all histories and notes, oldest first. A history has only the queues that a drain
+ * reached, so a drain of one of the app's queues counts for all of them.
+ */
+function knownDrains(readings: ReadonlyMap<string, QueueReading>, declared: readonly string[]): DrainNote[] {
+  const parts = [...readings].flatMap(([name, { stored }]) =>
+    (stored ? drainsOf(stored) : []).map((drain) => ({ ...drain, name })),
+  );
+  const ofHistories = joinDrains(parts).map((drain) => {
+    const reached = parts.filter(({ id }) => id === drain.id).map(({ name }) => name);
+    return { ...drain, queues: reached.some((name) => declared.includes(name)) ? declared : reached };
+  });
+  const notes = [...readings.values()].flatMap(({ drainNote }) => fromNote(drainNote) ?? []);
+  return [...ofHistories, ...notes].sort((a, b) => a.at - b.at);
+}

@@ -1,0 +1,54 @@
+/**
+ * The note in which a drain says when and why it ended, if no history does: it found no job, it failed, or
+ * its broker keeps no history. The drain's first queue stores it. Pure.
+ *
+ * @module
+ */
+import { MINUTE_MS } from "../history/entries.ts";
+import type { DrainReport } from "./report.ts";
+
+export interface LastDrain {
+  /** When it ended, in Unix milliseconds. */
+  readonly at: number;
+  /** Left out if the drain failed. */
+  readonly report?: DrainReport | undefined;
+  /** Why the drain failed. */
+  readonly error?: string | undefined;
+}
+
+export interface DrainNote extends LastDrain {
+  /** The drain's queues. Left out if they are many, and the note then counts for all. */
+  readonly queues?: readonly string[] | undefined;
+}
+
+/** Drains that end alike without a job store one note in this time, in milliseconds. */
+export const NOTE_EVERY_MS: number = 5 * MINUTE_MS;
+const MAX_NAMED_QUEUES = 50;
+
+export function toNote(drain: LastDrain, queues: readonly string[]): string {
+  return JSON.stringify(queues.length > MAX_NAMED_QUEUES ? drain : { ...drain, queues });
+}
+
+/** Returns undefined if there is no note, or if it has another form. */
+export function fromNote(text: string | undefined): DrainNote | undefined {
+  try {
+    const note: DrainNote = JSON.parse(text ?? "");
+    const isWhole = typeof (note.report?.stopped ?? note.error) === "string" && Number.isFinite(note.at);
+    return isWhole && Array.isArray(note.queues ?? []) ? note : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * True if a drain should replace the stored note.
+ *
+ * @param stored is `""` if there is none, and undefined if the drain has not read it.
+ */
+export function isNews({ at, report, error }: LastDrain, stored: string | undefined): boolean {
+  if (report !== undefined && report.jobs > 0) return true;
+  if (stored === undefined) return report?.stopped !== "empty";
+  const last = fromNote(stored);
+  if (last === undefined || Math.abs(at - last.at) >= NOTE_EVERY_MS) return true;
+  return last.report?.stopped !== report?.stopped || last.error !== error;
+}

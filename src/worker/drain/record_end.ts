@@ -1,0 +1,88 @@
+/**
+ * Stores how a drain has ended, as far as its budget allows: in the histories of its queues, or in a note.
+ *
+ * @module
+ */
+import { BrokerError, BrokerRefusedError, shownReason } from "../../errors.ts";
+import type { BudgetView } from "../../loop/views.ts";
+import { settledWithin } from "../../util/async.ts";
+import type { HistoryRecorder } from "../history_recorder.ts";
+import type { WorkerLoopDeps } from "../queue_setup.ts";
+import { isNews, type LastDrain, toNote } from "./last_drain.ts";
+import type { DrainReport } from "./report.ts";
+
+/** The longest time that a drain waits for these writes, in milliseconds. */
+const WRITE_WAIT_MS = 2_000;
+const MAX_ERROR_LENGTH = 500;
+
+type RecordDeps = Pick<WorkerLoopDeps, "broker" | "platform" | "queues" | "history"> & {
+  readonly budget: BudgetView;
+};
+
+/**
+ * Returns the report with the requests of these writes. Never rejects.
+ *
+ * @param stored the note that the drain's survey has found.
+ */
+export async function recordEnd(
+  deps: RecordDeps,
+  recorders: readonly HistoryRecorder[],
+  report: DrainReport,
+  stored: string | undefined,
+): Promise<DrainReport> {
+  const { budget } = deps;
+  for (const recorder of recorders) recorder.warnOfRefusedEnds();
+  const busy = recorders.filter(({ isBehind, notedEnd }) => isBehind || notedEnd !== undefined);
+  const writes = busy.length > 0 ? flushes(busy, report, budget) : notes(deps, { report }, stored);
+  if (writes.length === 0) return report;
+  await awaitWrites(deps, writes);
+  return { ...report, requests: budget.requests.used, ms: Math.floor(budget.time.elapsedMs) };
+}
+
+/** Notes why a drain has thrown, unless its broker is away. Never rejects. */
+export async function recordFailure(
+  deps: RecordDeps,
+  thrown: unknown,
+  stored: string | undefined,
+): Promise<void> {
+  if (thrown instanceof BrokerError && !(thrown instanceof BrokerRefusedError)) return;
+  const writes = notes(deps, { error: shownReason(thrown).slice(0, MAX_ERROR_LENGTH) }, stored);
+  if (writes.length > 0) await awaitWrites(deps, writes);
+}
+
+function flushes(
+  busy: readonly HistoryRecorder[],
+  { stopped }: DrainReport,
+  budget: BudgetView,
+): Promise<void>[] {
+  // One queue with the right reason is enough, because readers prefer every other reason to "empty".
+  let due = busy.filter(
+    ({ isBehind, notedEnd }) => isBehind || (notedEnd !== stopped && notedEnd !== "empty"),
+  );
+  if (due.length === 0 && !busy.some(({ notedEnd }) => notedEnd === stopped)) due = busy.slice(0, 1);
+  const affordable = due.filter((_, index) => !budget.isRemote || budget.requests.has(index + 1));
+  return budget.time.leftMs > 0 ? affordable.map((one) => one.flush(stopped)) : [];
+}
+
+function notes(
+  { broker, platform, queues, history, budget: { requests } }: RecordDeps,
+  end: Omit<LastDrain, "at">,
+  stored: string | undefined,
+): Promise<void>[] {
+  const drain = { at: Math.round(platform.wallNow()), ...end };
+  const names = queues.map(({ handler }) => handler.queue.name);
+  // Over an open socket, a call is no request. Only a drain that has claimed jobs can tell.
+  const isAffordable = requests.has(1) || (Boolean(end.report?.jobs) && !requests.paysForCalls);
+  if (!history || names[0] === undefined || !isAffordable || !isNews(drain, stored)) return [];
+  const writing = broker.noteDrain?.(names[0], toNote(drain, names), WRITE_WAIT_MS);
+  // The note only informs people, so a refusal must not fail the drain.
+  return writing === undefined ? [] : [writing.catch(() => {})];
+}
+
+async function awaitWrites(
+  { platform, budget }: RecordDeps,
+  writes: readonly Promise<void>[],
+): Promise<void> {
+  const withinMs = Math.min(WRITE_WAIT_MS, budget.time.leftMs);
+  if (withinMs > 0) await settledWithin(platform, withinMs, Promise.all(writes));
+}

@@ -1,0 +1,68 @@
+// needs: redis, nats
+/** What the note of the last drain costs, and that a drain does without it. */
+import { afterAll, afterEach, expect, setSystemTime, test } from "bun:test";
+import { NatsBroker } from "../../adapters/nats/mod.ts";
+import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { startRedisOverHttp } from "../support/gateway.ts";
+import { startNats } from "../support/nats_server.ts";
+
+const DENYING = 'permissions { publish { deny: "eddy.jobs.*.state.drain" } }';
+const users = `authorization { users: [{ user: all, password: p }, { user: old, password: p, ${DENYING} }] }`;
+const [redis, nats, oldNats] = await Promise.all([
+  startRedisOverHttp(),
+  startNats({ config: users }),
+  startNats({ version: "2.9" }),
+]);
+afterAll(() => Promise.all([redis.stop(), nats.stop(), oldNats.stop()]));
+afterEach(() => setSystemTime());
+
+const natsAs = (user: string) => () => new NatsBroker({ url: nats.url, user, password: "p" });
+const BROKERS = {
+  redis: () => redis.connect(),
+  nats: natsAs("all"),
+  "nats 2.9": () => new NatsBroker({ url: oldNats.url }),
+};
+
+let names = 0;
+
+function appOn(broker, more = {}) {
+  const queues = [1, 2, 3].map(() => queue(`q${++names}`).handle(() => {}));
+  const jobs = createJobs({ queues, broker, log() {}, ...more });
+  const dashboard = jobs.dashboard({ authorize: () => true });
+  async function lastDrain() {
+    const reply = await (await dashboard(new Request("http://localhost/v1/queues"))).json();
+    return reply.queues.find((one) => one.queue === queues[2].name).lastDrain;
+  }
+  return { jobs, mails: queues[2], lastDrain, [Symbol.asyncDispose]: () => jobs.close() };
+}
+
+test.each(Object.keys(BROKERS))("idle crons on %s write once in five minutes", async (kind) => {
+  await using app = appOn(BROKERS[kind]);
+  const { jobs, mails, lastDrain } = app;
+  await jobs.scheduled();
+  const first = await lastDrain();
+  expect(first.report).toMatchObject({ jobs: 0, stopped: "empty" });
+  for (const minutes of [1, 4.9]) {
+    setSystemTime(first.at + minutes * 60_000);
+    await jobs.scheduled();
+    expect(await lastDrain()).toEqual(first);
+  }
+  setSystemTime(first.at + 300_000);
+  await jobs.scheduled();
+  expect((await lastDrain()).at).toBe(first.at + 300_000);
+
+  setSystemTime(first.at + 301_000);
+  await jobs.enqueue(mails, 1);
+  await jobs.scheduled();
+  expect((await lastDrain()).report).toMatchObject({ jobs: 1, stopped: "empty" });
+});
+
+test.each([
+  ["history: false", BROKERS.redis, { history: false }],
+  ["a user who may not write the note", natsAs("old"), {}],
+])("with %s, drains work and leave none", async (_, broker, more) => {
+  await using app = appOn(broker, more);
+  await app.jobs.drain();
+  await app.jobs.enqueue(app.mails, 1);
+  expect([(await app.jobs.drain()).acked, await app.lastDrain()]).toEqual([1, undefined]);
+});

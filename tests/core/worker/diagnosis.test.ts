@@ -1,0 +1,86 @@
+/** What the dashboard and the log say as time passes, on a simulated clock. */
+import { expect, test } from "bun:test";
+import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { createApp } from "../../../src/http/app.ts";
+import { drain, startWorker } from "../../../src/mod.ts";
+import { ObservedMemory } from "../../support/observed_memory.ts";
+
+const MINUTE = 60_000;
+const mails = queue<number>("mails");
+
+/** A job takes as many milliseconds as its body says. */
+async function app(times: readonly number[], options = {}, delay = 0) {
+  const { broker, platform, producer } = new ObservedMemory();
+  const warnings: unknown[] = [];
+  const handler = ({ body }) => new Promise<void>((end) => void (body >= 0 && platform.setTimer(body, end)));
+  const definition = createJobs({
+    queues: [mails.handle(handler, options)],
+    log: (level, message, fields) => void (level === "warn" && warnings.push([message, fields])),
+  }).worker();
+  await producer.enqueueMany(
+    mails,
+    times.map((body, n) => ({ body, id: `job-${n}`, delay })),
+  );
+  const api = createApp({ definition, broker, platform, requireToken: false });
+  return {
+    warnings,
+    pass: (minutes: number) => platform.pass(minutes * MINUTE),
+    start: () => platform.run(startWorker(definition, { broker, platform })),
+    drain: (budget) => platform.run(drain(definition, { broker, platform, budget })),
+    async diagnosis() {
+      const response = await platform.run(Promise.resolve(api.request("http://localhost/v1/queues")));
+      return (await response.json()).queues[0].diagnosis;
+    },
+  };
+}
+
+const HANGS = -1;
+const many = (ms: number) => Array(2_000).fill(ms);
+
+test("a hung handler gets one warning that names its job, and keeps running", async () => {
+  const { start, pass, warnings, diagnosis } = await app([10, HANGS, 10, 10]);
+  const worker = await start();
+  await pass(4);
+  expect([warnings, await diagnosis()]).toEqual([[], undefined]);
+  await pass(26);
+  expect(warnings).toEqual([[expect.stringMatching(/for 5 min.*timeout/), { queue: "mails", job: "job-1" }]]);
+  expect([(await diagnosis()).cause, worker.stats()[0]?.running]).toEqual(["long-job", 1]);
+});
+
+test("a long job within its timeout gets no warning", async () => {
+  const { start, pass, warnings, diagnosis } = await app([20 * MINUTE], { timeout: "1h" });
+  await start();
+  await pass(15);
+  expect([warnings, await diagnosis()]).toEqual([[], undefined]);
+});
+
+test("a delayed job is late from its due time", async () => {
+  const { pass, diagnosis } = await app([10], {}, 60 * MINUTE);
+  await pass(61);
+  expect(await diagnosis()).toBeUndefined();
+  await pass(5);
+  expect((await diagnosis()).cause).toBe("not-drained");
+});
+
+test.each([
+  ["behind", "concurrency", 1_000, { limits: { rate: { jobs: 100, per: "1s" } } }],
+  ["limits", "limits.rate", 10, { limits: { rate: { jobs: 1, per: "10s" } } }],
+])("a worker with a rate is %s", async (cause, fix, ms, options) => {
+  const { start, pass, diagnosis } = await app(many(ms), options);
+  await start();
+  await pass(7.01);
+  expect(await diagnosis()).toMatchObject({ cause, fix: expect.stringContaining(fix) });
+});
+
+test.each([
+  ["budget", "budget.maxTime", many(1_000), {}],
+  ["limits", "limits.rate", many(10), { limits: { rate: { jobs: 1, per: "3s" } } }],
+  ["long-job", "timeout", many(HANGS), {}],
+])("crons that use up their time: %s", async (cause, fix, times, options) => {
+  const { drain, pass, diagnosis } = await app(times, options);
+  for (let crons = 0; crons < 6; crons += 1) await pass(1).then(() => drain({ maxTime: "20s" }));
+  await pass(0.5);
+  expect(await diagnosis()).toMatchObject({ cause, fix: expect.stringContaining(fix) });
+  await pass(20);
+  expect((await diagnosis()).cause).toBe("not-drained");
+});
