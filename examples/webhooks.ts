@@ -26,9 +26,9 @@ export interface WebhookOptions {
   readonly url: string;
   /** The key for signatures. The receiver has it too. */
   readonly secret: string;
-  /** Delays before a payload is posted again. Default: 1 s, doubling to 10 minutes, with full jitter. */
+  /** Delays before a payload is posted again. Default: 1 s, doubling to an hour, with full jitter. */
   readonly backoff?: BackoffOptions;
-  /** The most times that a payload is posted. Default 8. */
+  /** The most times that a payload is posted. Default 100, which takes over a day. */
   readonly maxAttempts?: number;
 }
 
@@ -70,9 +70,9 @@ export function deliverWebhooks(options: WebhookOptions): Jobs {
     queues: [
       webhooks.handle(deliver, {
         concurrency: 8,
-        maxAttempts: options.maxAttempts ?? 8,
+        maxAttempts: options.maxAttempts ?? 100,
         timeout: "20s",
-        ...(options.backoff === undefined ? {} : { backoff: options.backoff }),
+        backoff: options.backoff ?? { max: "1h" },
       }),
     ],
   });

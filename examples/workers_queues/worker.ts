@@ -28,6 +28,6 @@ export default {
     deadLetters: (env) => env.DEAD_EMAILS,
     keepDeadLetters: (env) => ({ "dead-emails": env.DEAD_EMAILS }),
     // As in `wrangler.toml`.
-    maxRetries: 10,
+    maxRetries: 39,
   }),
 };

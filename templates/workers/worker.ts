@@ -4,7 +4,7 @@ export const greetings = queue<{ name: string }>("greetings").handle(
   (job) => {
     job.log.info(`Hello, ${job.body.name}!`);
   },
-  { maxAttempts: 5 },
+  { maxAttempts: 40 }, // Retries for over an hour.
 );
 
 export const jobs = createJobs({ queues: [greetings], plan: "free" });

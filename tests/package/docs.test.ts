@@ -174,9 +174,9 @@ describe("programs print what the page says", () => {
       await jobs.close();`,
     );
     expect(await run(folder, ["bun", "main.mjs"])).toBe(
-      "a 200 Thanks\nb 404 Thanks\nc gave up: All attempts are used up (8 of 8). Last retry: Status 503\n",
+      "a 200 Thanks\nb 404 Thanks\nc gave up: All attempts are used up (100 of 100). Last retry: Status 503\n",
     );
-    expect(ids.join("")).toBe("aabcccccccc");
+    expect(ids.join("")).toBe(`aab${"c".repeat(100)}`);
   });
 
   test("docs/recipes/webhook.md, with Stripe's signatures", async () => {

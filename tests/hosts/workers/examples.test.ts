@@ -48,7 +48,7 @@ describe("a Worker with Cloudflare Queues", () => {
       entry: join(ROOT, "examples/workers_queues/worker.ts"),
       bindings: { EDDY_TOKEN: TOKEN },
       queues: { EMAILS: "emails", DEAD_EMAILS: "dead-emails" },
-      consumes: { emails: { maxBatchSize: 10, maxBatchTimeout: 0, maxRetries: 10 } },
+      consumes: { emails: { maxBatchSize: 10, maxBatchTimeout: 0, maxRetries: 39 } },
       rules: { requests: 50, connections: 6, frozenClock: true },
       output: (text) => {
         output += text;
