@@ -55,7 +55,7 @@ export async function moveIn(
       location: locationOf(names, subject, ack.sequence),
     };
     await store.update(api, entry.key, (record) => startedWith(record, identity), entry);
-    if (job.unique) await uniqueIds.add(api, job.id, { uid: identity.uid, sequence: 0 });
+    if (job.unique) await uniqueIds.takeAgain(api, identity);
   });
   await allEnded(arriving);
   await allEnded(jobs.map(({ key }) => key !== undefined && turns.advance(api, { key })));

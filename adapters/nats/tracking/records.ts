@@ -45,13 +45,18 @@ export interface AtHand {
   readonly isNew?: boolean;
 }
 
+/** Makes a job with `unique` take its id again. */
+export type TakeId = (api: JetStreamApi, record: JobRecord) => Promise<void>;
+
 export class JobRecords {
   readonly #queue: NatsQueueState;
   readonly #results: Results;
   readonly #carryOut: CarryOut;
   readonly #turns: KeyTurns;
+  readonly #takeId: TakeId;
 
-  constructor(queue: NatsQueueState, results: Results, carryOut: CarryOut, turns: KeyTurns) {
+  constructor(queue: NatsQueueState, results: Results, carryOut: CarryOut, turns: KeyTurns, takeId: TakeId) {
+    this.#takeId = takeId;
     this.#turns = turns;
     this.#queue = queue;
     this.#results = results;
@@ -132,6 +137,8 @@ export class JobRecords {
       if (outbox !== undefined) await this.#carryOut(api, { queue: name, key }, outbox);
       if (ending !== undefined)
         await this.#results.add(api, id, ending, (await this.#body(api, record, atHand)) ?? "");
+      if (record.unique && move === "ready" && record.message?.state === "dead")
+        await this.#takeId(api, record);
       // If a crash has left that message behind, it would outlast the tombstone and begin the job again.
       await this.discard(api, record, leavingTrail(record));
       const copy = move && (await this.#copy(api, record, atHand));

@@ -47,7 +47,9 @@ export class Tracking {
     this.provisioning = provisioning;
     this.results = new Results(queue);
     this.turns = new KeyTurns(queue);
-    this.records = new JobRecords(queue, this.results, carryOut, this.turns);
+    this.records = new JobRecords(queue, this.results, carryOut, this.turns, (...args) =>
+      this.uniqueIds.takeAgain(...args),
+    );
     this.uniqueIds = new UniqueIds(queue, this.records);
     this.groups = new Groups(queue, carryOut, peer, this.results);
     this.takenIds = new TakenIds(queue, this.records);

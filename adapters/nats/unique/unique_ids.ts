@@ -5,6 +5,8 @@
  * listed job that waits keeps out another, and only a listed job replaces one. A worker writes no note, because
  * its claim shows in the record. A producer that dies between its steps causes an extra job at most.
  *
+ * A note drops dead letters. A redrive lists its job again before it makes the copy, and anyone may repeat both.
+ *
  * @module
  */
 import type { NewJob } from "../../../src/broker.ts";
@@ -23,7 +25,7 @@ interface ListedJob {
   readonly uid: string;
   /** The sequence of its first message, which says which job is the latest. */
   readonly sequence: number;
-  /** Left out for a job that has moved in, which neither replaces nor yields to another. */
+  /** Left out for a job that takes its id again, which neither replaces nor yields to another. */
   readonly unique?: NewJob["unique"];
 }
 
@@ -77,6 +79,11 @@ export class UniqueIds {
       async (all) => this.#list(api, id, (await all([])) ?? []),
     );
     return !this.#keptOut.has(job);
+  }
+
+  /** Lists a job that has moved in, or a dead letter that returns. Any later job can replace it. */
+  async takeAgain(api: JetStreamApi, { id, uid }: Pick<JobRecord, "id" | "uid">): Promise<void> {
+    await this.add(api, id, { uid, sequence: 0 });
   }
 
   /** Returns the records of an id's jobs that wait or run. */
