@@ -91,12 +91,7 @@ describe.each(Object.entries(HOSTS))("%s", (_, startHost) => {
     linkPackages(project.path);
     symlinkSync(ROOT, project.file("node_modules/eddy"));
     symlinkSync(join(ROOT, "dist/runtimes/main.js"), project.file("node_modules/.bin/eddy"));
-    const env = {
-      PATH: `${project.file("node_modules/.bin")}:${process.env.PATH}`,
-      NO_COLOR: "1",
-      CLOUDFLARE_CF_FETCH_ENABLED: "false",
-      WRANGLER_SEND_METRICS: "false",
-    };
+    const env = { PATH: `${project.file("node_modules/.bin")}:${process.env.PATH}`, NO_COLOR: "1" };
     const start = (line: string) => {
       // npx would not pass the signal on.
       const script = `exec env ${line.replace(/^npx /, "")}`;
