@@ -76,7 +76,7 @@ export class NatsClaims {
     const [cancelled] = await Promise.all([
       this.#tracking.holding.cancelled(api, deliveries),
       tellServer(session, deliveries, IN_PROGRESS, "renew", timeoutMs),
-      ...(queue.places.isOn ? held : []).map(async (lease) => {
+      ...held.map(async (lease) => {
         if (!(await queue.places.renew(api, lease))) lease.deadline = sentAt;
       }),
     ]);

@@ -77,9 +77,13 @@ export class Places {
     return jobs;
   }
 
-  /** Returns false if the lease's places have gone to others. A lease from before the limit gets its places. */
+  /**
+   * Returns false if the lease's places have gone to others. A lease from before the limit gets its places.
+   * It keeps them after the limit is removed, because a rollback may restore that.
+   */
   async renew(api: JetStreamApi, lease: NatsLease): Promise<boolean> {
     const hadPlaces = this.#own.has(lease.id);
+    if (!hadPlaces && !this.isOn) return true;
     if (!hadPlaces) this.#own.set(lease.id, lease.open);
     let isHeld = true;
     await this.#change(api, lease.id, (own, others, until) => {
