@@ -61,8 +61,9 @@ export function badResponse(status: number, why: string): RequestFailure {
   return new RequestFailure(isServersFault ? `answered with an error (HTTP ${status})` : why);
 }
 
-export function refusedToken(): RequestFailure {
-  return new RequestFailure("refuses the token; set the option token (EDDY_BROKER_TOKEN)", "refused");
+export function refusedToken(variable: string | undefined): RequestFailure {
+  const fix = variable === undefined ? "set the option token (EDDY_BROKER_TOKEN)" : `correct ${variable}`;
+  return new RequestFailure(`refuses the token; ${fix}`, "refused");
 }
 
 /** @param missing the commands or rights that the token or user lacks. */
@@ -115,8 +116,13 @@ export function harmlessPartOf(text: string): string {
  *
  * @param verb the verb that sent the command.
  */
-export function errorReply(verb: string, text: string, login = "token"): RequestFailure {
-  if (/^(?:WRONGPASS|unauthorized)/i.test(text)) return refusedToken();
+export function errorReply(
+  verb: string,
+  text: string,
+  login = "token",
+  tokenVariable?: string,
+): RequestFailure {
+  if (/^(?:WRONGPASS|unauthorized)/i.test(text)) return refusedToken(tokenVariable);
   if (text.startsWith("NOAUTH")) {
     const why =
       "serves a Redis that asks for a password; set it there (for redis-http: redis://:PASSWORD@host)";

@@ -15,12 +15,12 @@ export interface RedisStandIns {
 }
 
 export class HttpBroker extends BaseRedisBroker {
-  constructor(Redis: HttpClientOptions["Redis"], options: RedisBrokerOptions) {
+  constructor(Redis: HttpClientOptions["Redis"], options: RedisBrokerOptions, tokenVariable?: string) {
     const resolved = resolveRedisOptions(options);
     const { url, token } = resolved;
     const { request, randomId } = (options as WithStandIns<RedisStandIns>)[STAND_INS] ?? {};
     const client = (timeoutMs: number, onRequest: () => void): HttpClient =>
-      new HttpClient({ Redis, url, token, timeoutMs, onRequest, request });
+      new HttpClient({ Redis, url, token, tokenVariable, timeoutMs, onRequest, request });
     super(new RedisConnection(resolved, { client, randomId }));
   }
 }

@@ -18,6 +18,8 @@ export interface HttpClientOptions {
   readonly Redis: typeof Redis;
   readonly url: string;
   readonly token: string;
+  /** The variable that the token was read from, for the message if the server refuses it. */
+  readonly tokenVariable?: string | undefined;
   readonly timeoutMs: number;
   /** Called for each HTTP request. */
   readonly onRequest: () => void;
@@ -118,7 +120,7 @@ export class HttpClient implements RedisClient {
     const hasWorked = replies.some(({ result }) => Array.isArray(result) && result[0] === "ok");
     return replies.map(({ result, error }) => {
       if (typeof error !== "string") return result;
-      const { message, outcome } = errorReply(verb, error);
+      const { message, outcome } = this.#errorReply(verb, error);
       const failure = new RequestFailure(message, hasWorked ? "unknown" : outcome);
       throw failure.during(verb, this.origin);
     });
@@ -148,7 +150,7 @@ export class HttpClient implements RedisClient {
    * @throws {RequestFailure} when the server redirects or refuses the token.
    */
   async post(path: string, { body = "", accept = "application/json", signal }: Post): Promise<Response> {
-    const { url, token, onRequest } = this.#options;
+    const { url, token, tokenVariable, onRequest } = this.#options;
     onRequest();
     const response = await this.#pool.fetch(url + path, {
       method: "POST",
@@ -160,9 +162,13 @@ export class HttpClient implements RedisClient {
     const isRedirect = response.status >= 300 && response.status < 400;
     if (!isRedirect && response.status !== 401) return response;
     await response.body?.cancel();
-    if (!isRedirect) throw refusedToken();
+    if (!isRedirect) throw refusedToken(tokenVariable);
     // The new address is not shown, because it may contain a secret.
     throw new RequestFailure("redirects to another address; set url to that one if you trust it");
+  }
+
+  #errorReply(verb: string, text: string): RequestFailure {
+    return errorReply(verb, text, this.login, this.#options.tokenVariable);
   }
 
   async #replyTo<T>(verb: string, reply: Promise<T>): Promise<T> {
@@ -170,7 +176,8 @@ export class HttpClient implements RedisClient {
       return await reply;
     } catch (error) {
       // Anything but our own failure is an error reply. The library throws it with Redis' text.
-      const failure = error instanceof RequestFailure ? error : errorReply(verb, (error as Error).message);
+      const failure =
+        error instanceof RequestFailure ? error : this.#errorReply(verb, (error as Error).message);
       throw failure.during(verb, this.origin);
     }
   }

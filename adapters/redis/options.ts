@@ -59,6 +59,11 @@ function given(what: string): v.GenericSchema<string> {
   return textThat((text) => text !== "", expected);
 }
 
+/** True if the token can be sent in a header. */
+export function isRestToken(token: string): boolean {
+  return /^[\x21-\x7e]+$/.test(token);
+}
+
 /** The address and the token, from the options or from their client. */
 const ACCESS = options({
   url: v.pipe(
@@ -79,7 +84,7 @@ const ACCESS = options({
   ),
   token: v.pipe(
     given("the REST token"),
-    v.check((token) => /^[\x21-\x7e]+$/.test(token), "a token without spaces or unprintable characters"),
+    v.check(isRestToken, "a token without spaces or unprintable characters"),
   ),
 });
 

@@ -7,20 +7,28 @@
  * @module
  */
 import { HttpBroker } from "../../adapters/redis/http_broker.ts";
+import { isRestToken } from "../../adapters/redis/options.ts";
 import type { Broker } from "../../src/broker.ts";
+import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 import { assertImported, refuseMissingPackage } from "../platform/shared/missing_package.ts";
-import type { BrokerSpec } from "./spec.ts";
+import { type BrokerSpec, tokenVariables } from "./spec.ts";
 
 export async function connectRedisOverHttp(
-  { kind: _, ...options }: Extract<BrokerSpec, { kind: "redis" }>,
+  spec: Extract<BrokerSpec, { kind: "redis" }>,
   platform: Platform,
   onWarning?: (text: string) => void,
 ): Promise<Broker> {
+  const { kind: _, ...options } = spec;
+  const variable = tokenVariables.get(spec);
+  if (variable !== undefined && !isRestToken(spec.token))
+    throw new InvalidOptionError(
+      `Invalid ${variable}: expected a token without spaces or unprintable characters`,
+    );
   try {
     const { Redis } = await import("@upstash/redis");
     assertImported("@upstash/redis", Redis);
-    return new HttpBroker(Redis, { ...options, ...(onWarning && { onWarning }) });
+    return new HttpBroker(Redis, { ...options, ...(onWarning && { onWarning }) }, variable);
   } catch (error) {
     return refuseMissingPackage("@upstash/redis", error, platform.name);
   }

@@ -115,16 +115,14 @@ export function chooseBroker(flag: string | undefined, env: Env): ChosenBroker {
 /** Like {@linkcode chooseBroker}. A Worker without NATS passes a refusal, and bundles nothing of NATS. */
 export function chooseBrokerWith(readNats: ReadNats, flag: string | undefined, env: Env): ChosenBroker {
   const upstashUrl = env.UPSTASH_REDIS_REST_URL || undefined;
-  const upstashToken = env.UPSTASH_REDIS_REST_TOKEN || undefined;
-  const eddyToken = env.EDDY_BROKER_TOKEN || undefined;
   const named = flag ?? (env.EDDY_BROKER || undefined);
   if (named === undefined && upstashUrl !== undefined) {
     const refuse: Refuse = refusing("UPSTASH_REDIS_REST_URL");
-    return overHttp(upstashUrl, upstashToken ?? eddyToken, "UPSTASH_REDIS_REST_TOKEN", refuse);
+    return overHttp(upstashUrl, env, ["UPSTASH_REDIS_REST_TOKEN", "EDDY_BROKER_TOKEN"], refuse);
   }
   const vercel = vercelRedis(env);
   if (named === undefined && vercel?.isDeployed)
-    return overHttp(vercel.url, vercel.token ?? eddyToken, "KV_REST_API_TOKEN", refusing("KV_REST_API_URL"));
+    return overHttp(vercel.url, env, ["KV_REST_API_TOKEN", "EDDY_BROKER_TOKEN"], refusing("KV_REST_API_URL"));
   const refuse: Refuse = refusing(flag === undefined ? "EDDY_BROKER" : "--broker");
   const text = named ?? DEFAULT_BROKER;
   if (text === "memory:" || text === "memory") return { kind: "memory" };
@@ -139,10 +137,10 @@ export function chooseBrokerWith(readNats: ReadNats, flag: string | undefined, e
   }
   if (/^https?:/i.test(text)) {
     // Upstash's token is only sent to Upstash's URL.
-    const same = upstashUrl !== undefined && sameUrl(upstashUrl, text);
-    const vercelToken = vercel !== undefined && sameUrl(vercel.url, text) ? vercel.token : undefined;
-    const token = eddyToken ?? (same ? upstashToken : undefined) ?? vercelToken;
-    return overHttp(text, token, "EDDY_BROKER_TOKEN", refuse);
+    const variables = ["EDDY_BROKER_TOKEN"];
+    if (upstashUrl !== undefined && sameUrl(upstashUrl, text)) variables.push("UPSTASH_REDIS_REST_TOKEN");
+    if (vercel !== undefined && sameUrl(vercel.url, text)) variables.push("KV_REST_API_TOKEN");
+    return overHttp(text, env, variables, refuse);
   }
   if (/^postgres(?:ql)?:/i.test(text)) {
     if (!URL.canParse(text)) refuse("malformed URL", "Write postgres://USER@HOST/DATABASE");
@@ -168,12 +166,12 @@ export function chooseBrokerWith(readNats: ReadNats, flag: string | undefined, e
 }
 
 /** Returns the database that Vercel's Upstash integration names, if any. */
-function vercelRedis(env: Env): { url: string; token: string | undefined; isDeployed: boolean } | undefined {
+function vercelRedis(env: Env): { url: string; isDeployed: boolean } | undefined {
   // Deno would ask for the permission to read more variables.
   if ("Deno" in globalThis || !env.KV_REST_API_URL) return undefined;
   // Builds and pulled `.env` files have no region, and `vercel dev` has `dev1`.
   const isDeployed = Boolean(env.VERCEL_REGION) && env.VERCEL_REGION !== "dev1";
-  return { url: env.KV_REST_API_URL, token: env.KV_REST_API_TOKEN || undefined, isDeployed };
+  return { url: env.KV_REST_API_URL, isDeployed };
 }
 
 function refuseParameter(name: string, value: string, known: readonly string[], refuse: Refuse): never {
@@ -184,7 +182,13 @@ function refuseParameter(name: string, value: string, known: readonly string[], 
 
 const REDIS_PARAMETERS = ["prefix", "onEvictions", "source", "format", "takeFrom"];
 
-function overHttp(text: string, token: string | undefined, variable: string, refuse: Refuse): ChosenBroker {
+/** The variable that each Redis token was read from. It is no field, because users get the description. */
+export const tokenVariables: WeakMap<BrokerSpec, string> = new WeakMap();
+
+/** @param variables the variables that may have the token, in order of precedence. */
+function overHttp(text: string, env: Env, variables: readonly string[], refuse: Refuse): ChosenBroker {
+  const variable = variables.find((name) => loginValue(env[name])) ?? (variables[0] as string);
+  const token = loginValue(env[variable]);
   let url: URL;
   try {
     url = new URL(text);
@@ -207,7 +211,14 @@ function overHttp(text: string, token: string | undefined, variable: string, ref
     ...(onEvictions && { onEvictions }),
     ...(prefix !== undefined && { prefix }),
   };
-  return { kind: "redis", url: url.href.replace(/\/$/, ""), token, ...settings };
+  const spec = { kind: "redis", url: url.href.replace(/\/$/, ""), token, ...settings } as const;
+  tokenVariables.set(spec, variable);
+  return spec;
+}
+
+/** Returns a variable's value, or undefined if it is blank. A pasted one often ends with a line break. */
+function loginValue(text: string | undefined): string | undefined {
+  return text?.trim() || undefined;
 }
 
 function overTcp(text: string, refuse: Refuse): ChosenBroker {
@@ -313,12 +324,11 @@ function nodeUrl(text: string, refuse: Refuse): URL {
 
 /** Returns the first login that is set: a credentials file, an nkey, a user, or a token. */
 function natsLogin(env: Env): NatsLogin {
-  // A pasted value often ends with a space or a line break.
-  const credentials = env.EDDY_NATS_CREDS?.trim() || undefined;
-  const nkeySeed = env.EDDY_BROKER_NKEY_SEED?.trim() || undefined;
-  const user = env.EDDY_NATS_USER?.trim() || undefined;
-  const password = env.EDDY_NATS_PASSWORD?.trim() || undefined;
-  const token = env.EDDY_BROKER_TOKEN?.trim() || undefined;
+  const credentials = loginValue(env.EDDY_NATS_CREDS);
+  const nkeySeed = loginValue(env.EDDY_BROKER_NKEY_SEED);
+  const user = loginValue(env.EDDY_NATS_USER);
+  const password = loginValue(env.EDDY_NATS_PASSWORD);
+  const token = loginValue(env.EDDY_BROKER_TOKEN);
   // Edge hosts have no files, so the variable may have the text itself. Its markers are lines of dashes.
   if (credentials !== undefined)
     return /---\s*BEGIN/.test(credentials) ? { credentials } : { credentialsFile: credentials };
