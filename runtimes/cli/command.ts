@@ -17,6 +17,8 @@ export interface Context {
   readonly platform: Platform;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly envFiles?: EnvFiles;
+  /** True if the command has the flag `--url`. */
+  readonly takesUrl?: boolean;
   readonly partition?: PartitionChoice | undefined;
   /** Keeps a result for the command's `printSum`. Only set while it runs in every partition. */
   readonly addToSum?: (part: unknown) => void;

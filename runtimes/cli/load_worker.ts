@@ -109,10 +109,13 @@ function whyNoFile(file: string, shown: string): string | undefined {
 const brokerOptions = new WeakMap<Context["shell"], JobsOptions["broker"]>();
 
 /** Returns the URL of the broker that the worker's file names, if any. */
-export function brokerOfWorker({ shell }: Context): string | undefined {
+export function brokerOfWorker({ shell, takesUrl }: Context): string | undefined {
   const broker = brokerOptions.get(shell);
   if (typeof broker !== "function") return broker;
-  throw new UsageError("The worker's file creates its broker in a function. Pass its URL with --broker");
+  const orUrl = takesUrl ? ", or the address of the running app with --url" : "";
+  throw new UsageError(
+    `The worker's file creates its broker in a function. Pass the broker's URL with --broker${orUrl}`,
+  );
 }
 
 /** The option `partitions` of the `createJobs` that a command has loaded. */

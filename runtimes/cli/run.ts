@@ -55,7 +55,7 @@ export async function runCommand(
       command.fileOptions,
     );
     const envFiles = await loadEnvFiles(parsed.flags, context.shell, io);
-    return await runInPartitions(command, { ...context, envFiles }, parsed);
+    return await runInPartitions(command, { ...context, envFiles, takesUrl: "url" in command.flags }, parsed);
   } catch (error) {
     return report(error, name, context);
   }

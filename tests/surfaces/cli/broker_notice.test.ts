@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { join } from "node:path";
 import { eddy, START, scratch, startOnTerminal } from "./process.ts";
 
 test("a terminal shows the broker, without its password", async () => {
@@ -32,4 +33,25 @@ test("in a Worker's project, the default file gets a warning", async () => {
   expect(await errors("enqueue", "q", "1", "--json")).toMatch(/Worker never reads.\n.*--url/);
   expect(await errors("pause", "q")).toContain("Worker never reads");
   expect(await errors("pause", "q", "--broker=sqlite:eddy.sqlite")).toBe("");
+});
+
+const APP = `import { createJobs, queue } from ${JSON.stringify(join(import.meta.dir, "../../../runtimes/app/mod.ts"))};
+  const queues = [queue("q").handle(() => {})];`;
+
+test("a broker in a function makes each command suggest --url, if it has that flag", async () => {
+  await using folder = await scratch({
+    "worker.ts": `${APP} export const jobs = createJobs({ queues, broker: () => {} });`,
+  });
+  const errors = async (...args: string[]) => (await eddy(args, { cwd: folder.path })).err;
+  for (const args of [["stats"], ["enqueue", "q", "1"], ["doctor"]])
+    expect(await errors(...args)).toContain("with --broker, or the address of the running app with --url");
+  expect(await errors("worker")).toMatch(/with --broker$/m);
+});
+
+test.each(["stats", "doctor", "check"])("%s suggests --url in a Worker's project", async (command) => {
+  await using folder = await scratch({
+    "wrangler.jsonc": "{}",
+    "worker.ts": `${APP} export const jobs = createJobs({ queues });`,
+  });
+  expect((await eddy([command], { cwd: folder.path })).err).toContain("--url");
 });
