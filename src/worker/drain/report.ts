@@ -39,6 +39,8 @@ export interface DrainReport {
   readonly lost: number;
   /** Jobs whose handler ignored its aborted signal. Each is also counted by its verdict. */
   readonly abandoned: number;
+  /** Jobs that were dropped because they had expired. They also count as acked. Left out if it is 0. */
+  readonly expired?: number;
   /** Failed attempts of steps and undos. This and the next two are left out if they are 0. */
   readonly failedSteps?: number;
   /** Deliveries that found their run blocked. They also count as released. */

@@ -28,9 +28,10 @@ export function lastDrainWords({ at, report, error }: LastDrain, now: number): s
 /** Returns a phrase for each count that is not 0. All count deliveries, so one run may be in several. */
 export function outcomesOf(report: DrainReport): string[] {
   const { acked, retried, dead, released, cancelled, lost, abandoned } = report;
-  const { failedSteps = 0, blocked = 0, notUndone = 0 } = report;
+  const { expired = 0, failedSteps = 0, blocked = 0, notUndone = 0 } = report;
   const phrases: readonly (readonly [count: number, words: (count: number) => string])[] = [
-    [acked, (count) => `${count} done`],
+    [acked - expired, (count) => `${count} done`],
+    [expired, (count) => `${count} expired`],
     [retried, (count) => `${count} to be tried again`],
     [dead, (count) => `${count} failed`],
     [released - blocked, (count) => `${count} waiting or returned to the queue`],

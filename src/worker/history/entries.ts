@@ -12,8 +12,10 @@ export const MAX_DRAINS = 20;
 /** A repeated note is recognized until this many other workers and drains have written. */
 const MAX_WRITERS = 200;
 
-/** The failures of runs. They are not stored or reported while they are 0. */
+/** The failures of runs. */
 const RUN_COUNTS = ["failedSteps", "blocked", "notUndone"] as const;
+/** The counts that a drain's report leaves out while they are 0. */
+const RARE_COUNTS = [...RUN_COUNTS, "expired"] as const;
 
 /**
  * The names of the counts, in their stored order. `waitMs` and `runMs` are sums over `waits` and `runs` jobs.
@@ -46,23 +48,23 @@ export const DRAIN_COUNTS = [
   "cancelled",
   "lost",
   "abandoned",
-  ...RUN_COUNTS,
+  ...RARE_COUNTS,
 ] as const;
 
-type RunCount = (typeof RUN_COUNTS)[number];
-export type DrainCounts = Record<Exclude<(typeof DRAIN_COUNTS)[number], RunCount>, number> &
-  Partial<Record<RunCount, number>>;
+type RareCount = (typeof RARE_COUNTS)[number];
+export type DrainCounts = Record<Exclude<(typeof DRAIN_COUNTS)[number], RareCount>, number> &
+  Partial<Record<RareCount, number>>;
 
 /** Returns the counts of a drain's report. */
 export function drainCounts(counts: readonly number[]): DrainCounts {
   const byName: DrainCounts = named(DRAIN_COUNTS, counts);
-  for (const name of RUN_COUNTS) if (byName[name] === 0) delete byName[name];
+  for (const name of RARE_COUNTS) if (byName[name] === 0) delete byName[name];
   return byName;
 }
 
-/** Returns counts as they are stored. */
+/** Returns counts as they are stored: without the zeros at their end. */
 export function compact(counts: number[]): number[] {
-  return counts.slice(-RUN_COUNTS.length).some(Boolean) ? counts : counts.slice(0, -RUN_COUNTS.length);
+  return counts.slice(0, counts.findLastIndex(Boolean) + 1);
 }
 
 /** A drain so far. `stopped` is null while it is known to go on. */
