@@ -4,9 +4,9 @@
  * @module
  */
 
+import { measuredDuration } from "../../src/util/duration_text.ts";
 import { type Span, type TimeAxis, timeAxis } from "../../src/util/time_axis.ts";
 import type { AttemptDetails, CallDetails, LogLine, RunDetails } from "../../src/workflow/journal/details.ts";
-import { measuredDuration } from "./duration.ts";
 import { shortened, shownMoment } from "./printable.ts";
 import { foldedStack } from "./stack_trace.ts";
 import { shownJobRef } from "./waits.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { KeyRules, LimitedKey } from "../../src/broker.ts";
-import { exactDuration } from "./duration.ts";
+import { exactDuration } from "../../src/util/duration_text.ts";
 
 export function limitsOf({ running, rate, ordered }: KeyRules): string {
   return [

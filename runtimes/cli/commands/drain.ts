@@ -7,6 +7,7 @@ import type { Broker } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
 import { counted } from "../../../src/util/counted.ts";
+import { shownDuration } from "../../../src/util/duration_text.ts";
 import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
 import { outcomesOf } from "../../../src/worker/drain/report_words.ts";
 import type { EventListener } from "../../../src/worker/events.ts";
@@ -22,7 +23,6 @@ import {
   SIGNAL_EXITS,
   URL_FLAG,
 } from "../command.ts";
-import { shownDuration } from "../duration.ts";
 import { EventLog } from "../event_log.ts";
 import { millisecondsAlias, UsageError } from "../flags.ts";
 import { loadWorker } from "../load_worker.ts";

@@ -9,7 +9,7 @@ import type { JobFailure } from "../../../src/errors.ts";
 import { EXPIRES_HEADER } from "../../../src/job/enqueue/new_jobs.ts";
 import { statusOf } from "../../../src/job/status.ts";
 import type { JobDetails } from "../../../src/producer/single_jobs.ts";
-import { shownDuration } from "../duration.ts";
+import { shownDuration } from "../../../src/util/duration_text.ts";
 import { CommandError } from "../flags.ts";
 import { journalLines } from "../journal.ts";
 import { noSuchJob, ONE_ID } from "../one_job.ts";

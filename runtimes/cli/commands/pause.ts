@@ -1,6 +1,6 @@
 import { NotSupportedError } from "../../../src/errors.ts";
 import { ID } from "../../../src/job/enqueue/new_jobs.ts";
-import { exactDuration } from "../duration.ts";
+import { exactDuration } from "../../../src/util/duration_text.ts";
 import { checkFlag, UsageError } from "../flags.ts";
 import { limitedKeyLine } from "../limits.ts";
 import { ONE_ID } from "../one_job.ts";

@@ -5,8 +5,8 @@
  */
 import type { QueueSizes } from "../../../src/broker.ts";
 import { MAX_RUNS, type TroubledRuns } from "../../../src/producer/problems.ts";
+import { shownDuration } from "../../../src/util/duration_text.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
-import { shownDuration } from "../duration.ts";
 import type { Io } from "../io.ts";
 import { limitsOf } from "../limits.ts";
 import { printable } from "../printable.ts";

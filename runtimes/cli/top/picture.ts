@@ -5,8 +5,8 @@
  */
 
 import { counted } from "../../../src/util/counted.ts";
+import { shownDuration } from "../../../src/util/duration_text.ts";
 import { notesOf, troublesOf } from "../commands/stats.ts";
-import { shownDuration } from "../duration.ts";
 import type { Io } from "../io.ts";
 import { printable } from "../printable.ts";
 import { hasNewDead, type TopQueue } from "./recent.ts";

@@ -1,7 +1,7 @@
 /** Tests how a run's journal is drawn. */
 import { expect, test } from "bun:test";
-import { measuredDuration } from "../../../runtimes/cli/duration.ts";
 import { journalLines } from "../../../runtimes/cli/journal.ts";
+import { measuredDuration } from "../../../src/util/duration_text.ts";
 import type { CallDetails, RunDetails } from "../../../src/workflow/journal/details.ts";
 
 const DAY = 86_400_000;
