@@ -61,8 +61,3 @@ export function sourcesByQueue<Source>(
     v.transform((sources) => Object.setPrototypeOf(Object.fromEntries(sources), null)),
   );
 }
-
-/** The default of the option `onWarning`. */
-export function warnOnConsole(text: string): void {
-  console.warn(text);
-}

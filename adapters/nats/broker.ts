@@ -14,6 +14,7 @@ import type {
 } from "../../src/broker.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
 import type { Diagnostics } from "../kit/core.ts";
+import { registerWarnings } from "../kit/warnings.ts";
 import { JetStreamApi } from "./api.ts";
 import { natsDiagnostics } from "./diagnostics.ts";
 import { writeDrainNote } from "./drain_note.ts";
@@ -71,8 +72,7 @@ export class BaseNatsBroker implements Broker {
     useLibrary(library);
     this.#options = resolveNatsOptions(options);
     this.#link = new NatsLink(this.#options);
-    for (const name of ignoredParameters(this.#options))
-      this.#link.warn(`NatsBroker ignores ?${name}= in its URL. Pass the option ${name}`);
+    registerWarnings(this, this.#link);
   }
 
   get capabilities(): ReadonlySet<Capability> {
@@ -96,6 +96,9 @@ export class BaseNatsBroker implements Broker {
   #partsOf(name: string): QueueParts {
     let parts = this.#queues.get(name);
     if (parts === undefined) {
+      // In the constructor, this would come before `createJobs` has redirected the warnings.
+      for (const option of ignoredParameters(this.#options))
+        this.#link.warn(`NatsBroker ignores ?${option}= in its URL. Pass the option ${option}`);
       const state = new NatsQueueState(name, this.#link, this.#options);
       parts = new QueueParts(state, (other) => this.#partsOf(other).tracking);
       this.#queues.set(name, parts);

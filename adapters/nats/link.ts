@@ -6,8 +6,10 @@
  *
  * @module
  */
+
 import { closedError } from "../kit/checked_queue.ts";
 import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../kit/core.ts";
+import { type Warn, warnOnce } from "../kit/warnings.ts";
 import { isTcpUrl, natsOrigin } from "./address.ts";
 import { NatsConnectError, whyNoConnection, whyNoWebSocket } from "./dial_failure.ts";
 import type { Transport } from "./library.ts";
@@ -39,15 +41,16 @@ export class NatsLink {
   #deniedUntil = Number.NEGATIVE_INFINITY;
   #lastFailure = new NatsConnectError("unopened", "there was no response yet");
   #connectedOnce = false;
-  readonly #warnings = new Set<string>();
   #failures = 0;
   #refusals = 0;
   /** How many sockets were opened. */
   dials = 0;
+  warn: Warn;
 
   constructor(options: ResolvedNatsOptions) {
     this.#options = options;
     this.#login = options.login;
+    this.warn = warnOnce(options.onWarning);
     // Each client has an order of its own, so that a fleet spreads over the nodes.
     this.#addresses = options.urls
       .map((url) => ({ url, place: options.random() }))
@@ -57,13 +60,6 @@ export class NatsLink {
 
   get isClosed(): boolean {
     return this.#isClosed;
-  }
-
-  /** Reports a warning, unless it was reported before. */
-  warn(text: string): void {
-    if (this.#warnings.has(text)) return;
-    this.#warnings.add(text);
-    this.#options.onWarning(text);
   }
 
   /**
@@ -263,7 +259,7 @@ export class NatsLink {
     try {
       const nc = await this.#options.connect(options);
       return new NatsSession(nc, socket as SteadySocket, url, inbox, this.#options, (text) =>
-        this.warn(text),
+        this.warn(text, true),
       );
     } catch (error) {
       socket?.close();

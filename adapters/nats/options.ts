@@ -7,8 +7,9 @@
 import type { ConnectionOptions, NatsConnection } from "nats.ws";
 import * as v from "valibot";
 import { callable, flag, isRecord, milliseconds, oneOf, options, whole } from "../kit/core.ts";
-import { checkOptions, sourcesByQueue, textLike, warnOnConsole } from "../kit/options.ts";
+import { checkOptions, sourcesByQueue, textLike } from "../kit/options.ts";
 import { STAND_INS, type WithStandIns } from "../kit/stand_ins.ts";
+import { warnOnConsole } from "../kit/warnings.ts";
 import { isNatsUrl, isTcpUrl, tidyUrl } from "./address.ts";
 import { nats, type Transport } from "./library.ts";
 import {
@@ -88,7 +89,10 @@ export interface NatsBrokerOptions extends LoginOptions {
    * @deprecated Set the consumer's `max_deliver` to -1.
    */
   readonly leastMaxDeliver?: number | undefined;
-  /** Called with each warning once, for example about an old cluster. Default: `console.warn`. */
+  /**
+   * Called with each warning once, for example about an old cluster. A fault that recurs is reported again
+   * after ten minutes. Default: the `log` of `createJobs`, or else `console.warn`.
+   */
   readonly onWarning?: ((text: string) => void) | undefined;
   /** Opens a WebSocket. Default: the runtime's own. You can pass a Platform's `openWebSocket`. */
   readonly openWebSocket?: ((url: string) => WebSocket) | undefined;

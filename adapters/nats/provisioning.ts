@@ -246,6 +246,7 @@ export class Provisioning {
     const { stream, name } = consumer;
     this.#queue.link.warn(
       `After a crash of nats-server, the consumer ${name} of the stream ${stream} would skip jobs. Eddy deletes it and creates it again. Update nats-server`,
+      true,
     );
     await unless(CONSUMER_NOT_FOUND, api.ask(`CONSUMER.DELETE.${stream}.${name}`));
     return true;

@@ -1,5 +1,6 @@
 import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 import { JobSubscription } from "../kit/job_subscription.ts";
+import { type Warn, warnOnce } from "../kit/warnings.ts";
 import { isDirect, type Params, type PostgresListen, type Query, withNames } from "./client.ts";
 import { brokerError, sqlState } from "./errors.ts";
 import { Notifications, type Watcher } from "./notifications.ts";
@@ -83,7 +84,8 @@ export class PostgresConnection {
   /** Undefined if the client cannot listen. */
   readonly notifications: Notifications | undefined;
   readonly #options: ConnectionOptions;
-  readonly #warnings = new Set<string>();
+  /** @internal */
+  warn: Warn;
   readonly #jobSubscriptions = new Map<string, JobSubscription>();
   #migrating: Promise<unknown> | undefined;
   /** True if the tables are known to exist. */
@@ -100,6 +102,7 @@ export class PostgresConnection {
     const { listen, schema, isHttp } = options;
     const ping = () => this.#select("pg_notify('eddy_wake', '')").catch(() => {});
     this.#options = options;
+    this.warn = warnOnce(options.onWarning);
     this.isHttp = isHttp;
     this.notifications = listen && new Notifications({ listen, channel: `${schema}_wake`, ping });
   }
@@ -160,7 +163,13 @@ export class PostgresConnection {
 
   /** Returns a connection that sends everything within a caller's transaction. */
   within(query: Query): PostgresConnection {
-    return new PostgresConnection({ ...this.#options, query, listen: undefined, outer: this });
+    return new PostgresConnection({
+      ...this.#options,
+      query,
+      listen: undefined,
+      outer: this,
+      onWarning: this.warn,
+    });
   }
 
   /** Adds a watcher, if the client can listen. Returns a function that removes it. */
@@ -201,13 +210,7 @@ export class PostgresConnection {
       refuse(`the database has the encoding ${encoding}, which lacks characters. Use a database with UTF8`);
     // Neon stores each commit on other machines, so it needs no fsync.
     if (fsync === "off" && !isNeon)
-      this.#warnOnce("Postgres may lose jobs when its machine crashes. Set fsync = on");
-  }
-
-  #warnOnce(text: string): void {
-    if (this.#warnings.has(text)) return;
-    this.#warnings.add(text);
-    this.#options.onWarning(text);
+      this.warn("Postgres may lose jobs when its machine crashes. Set fsync = on");
   }
 
   /**
@@ -302,7 +305,7 @@ export class PostgresConnection {
     } catch (error) {
       const state = sqlState(error);
       if (state === undefined || CONFLICT.has(state)) throw error;
-      this.#warnOnce(
+      this.warn(
         `Cannot upgrade the Postgres schema ${this.#options.schema} to version ${SCHEMA_VERSION} ` +
           `(error ${state}). Jobs still run, but without its fixes. Run Eddy once as the schema's owner`,
       );

@@ -47,7 +47,8 @@ import type {
 import { checkedQueue } from "../kit/checked_queue.ts";
 import { callable, type Diagnostics, InvalidOptionError, options } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
-import { checkOptions, textLike, unchecked, warnOnConsole } from "../kit/options.ts";
+import { checkOptions, textLike, unchecked } from "../kit/options.ts";
+import { registerWarnings, warnOnConsole } from "../kit/warnings.ts";
 import {
   isNeonOverHttp,
   isOutsideTransaction,
@@ -78,7 +79,7 @@ export interface PostgresBrokerOptions {
   readonly schema?: string;
   /** True if each statement is an HTTP request, which a drain's budget counts. Default: true for `neon()`. */
   readonly isHttp?: boolean;
-  /** Called with each warning once. Default: `console.warn`. */
+  /** Called with each warning once. Default: the `log` of `createJobs`, or else `console.warn`. */
   readonly onWarning?: (text: string) => void;
 }
 
@@ -154,6 +155,7 @@ export class PostgresBroker implements Broker {
         onWarning,
         onTimeout: (sentAt) => own?.timedOut(sentAt),
       });
+    registerWarnings(this, this.#connection);
     this.#opener = new QueueOpener(this.#connection);
   }
 

@@ -9,6 +9,7 @@ import type {
 import { checkedQueue, closedError } from "../kit/checked_queue.ts";
 import type { Diagnostics } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
+import { registerWarnings } from "../kit/warnings.ts";
 import type { RedisConnection } from "./connection.ts";
 import { redisDiagnostics } from "./diagnostics.ts";
 import { RedisQueue } from "./queue.ts";
@@ -34,6 +35,7 @@ export abstract class BaseRedisBroker implements Broker {
 
   constructor(connection: RedisConnection) {
     this.#connection = connection;
+    registerWarnings(this, connection);
   }
 
   get requests(): number {

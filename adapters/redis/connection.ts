@@ -1,4 +1,5 @@
 import { JobSubscription } from "../kit/job_subscription.ts";
+import { type Warn, warnOnce } from "../kit/warnings.ts";
 import type { RedisClient, Transport } from "./client.ts";
 import type { ResolvedRedisOptions } from "./settings.ts";
 
@@ -6,15 +7,16 @@ import type { ResolvedRedisOptions } from "./settings.ts";
 export class RedisConnection {
   readonly options: ResolvedRedisOptions;
   requests = 0;
+  warn: Warn;
   #isClosed = false;
   readonly #transport: Transport;
-  readonly #warnings = new Set<string>();
   readonly #watches = new Set<() => void>();
   readonly #jobSubscriptions = new Map<string, JobSubscription>();
 
   constructor(options: ResolvedRedisOptions, transport: Transport) {
     this.#transport = transport;
     this.options = options;
+    this.warn = warnOnce(options.onWarning);
   }
 
   get isClosed(): boolean {
@@ -30,13 +32,6 @@ export class RedisConnection {
 
   randomId(): string {
     return this.#transport.randomId?.() ?? crypto.randomUUID();
-  }
-
-  /** Reports a warning, unless it was reported before. */
-  warn(text: string): void {
-    if (this.#warnings.has(text)) return;
-    this.#warnings.add(text);
-    this.options.onWarning(text);
   }
 
   /** Ends a watch when the connection closes. Returns a function that ends it earlier. */

@@ -5,7 +5,8 @@
  */
 import * as v from "valibot";
 import { callable, InvalidOptionError, milliseconds, oneOf, options, whole } from "../kit/core.ts";
-import { checkOptions, textLike, warnOnConsole } from "../kit/options.ts";
+import { checkOptions, textLike } from "../kit/options.ts";
+import { warnOnConsole } from "../kit/warnings.ts";
 import { type RedisSources, SOURCES_SCHEMA } from "./sources.ts";
 
 export interface RedisSettings {
@@ -33,7 +34,10 @@ export interface RedisSettings {
   readonly maxRequestBytes?: number;
   /** The most bytes of jobs in one claim. It returns at least one job. Default 4,000,000. */
   readonly maxReplyBytes?: number;
-  /** Called with each warning once, for example if Redis has no append-only file. Default: `console.warn`. */
+  /**
+   * Called with each warning once, for example if Redis has no append-only file. Default: the `log` of
+   * `createJobs`, or else `console.warn`.
+   */
   readonly onWarning?: (text: string) => void;
 }
 

@@ -12,6 +12,7 @@ import type { PartitionList } from "../../src/partitions/list.ts";
 import { startWorkers } from "../../src/partitions/workers.ts";
 import type { BudgetOptions, DrainReport } from "../../src/worker/drain/drain.ts";
 import { consoleLog } from "../platform/shared/console_log.ts";
+import { harmless } from "../platform/workers/console_log.ts";
 import type { DrainOptions, Host, StartOptions } from "./host.ts";
 import type { Settings } from "./options.ts";
 import type { Partitions } from "./partition_options.ts";
@@ -56,7 +57,7 @@ export function partitionedHost<Own extends Host>(
   const check = admission(
     list,
     (name, work) => hostOf(name).withPorts(({ broker }) => work(broker)),
-    (text, partition) => consoleLog("warn", text, { partition }),
+    (text, partition) => harmless(settings.log ?? consoleLog)("warn", text, { partition }),
   );
   const admit: Admit = (name) => tracked(check(name));
 

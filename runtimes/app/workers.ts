@@ -16,7 +16,7 @@ export { cron, every, schedules } from "../../src/schedules/mod.ts";
 export function createJobs(options: JobsOptions = {}): Jobs {
   return appJobs(
     options,
-    (url, env, platform) => connectOverHttp(brokerSpecWith(refuseNats, url, env), platform),
+    (url, env, platform, warn) => connectOverHttp(brokerSpecWith(refuseNats, url, env), platform, warn),
     (url, env) => (brokerSpecWith(refuseNats, url, env).kind === "redis" ? openRehearsedRedis : undefined),
   );
 }

@@ -9,6 +9,7 @@
  *
  * @module
  */
+import type { Warn } from "../../adapters/kit/warnings.ts";
 import { NatsBroker } from "../../adapters/nats/websocket_broker.ts";
 import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
@@ -35,11 +36,20 @@ function chooseRehearsed(url: string | undefined, env: Variables): OpenRehearsed
   return kind === "redis" ? openRehearsedRedis : undefined;
 }
 
-function connectUrl(url: string | undefined, env: Variables, platform: Platform): Promise<Broker> {
+function connectUrl(
+  url: string | undefined,
+  env: Variables,
+  platform: Platform,
+  onWarning: Warn,
+): Promise<Broker> {
   const spec = brokerSpec(url, env);
-  if (spec.kind !== "nats") return connectOverHttp(spec, platform);
+  if (spec.kind !== "nats") return connectOverHttp(spec, platform, onWarning);
   return invocationBroker(JSON.stringify(spec), platform, () =>
-    connectNats(spec, platform, { create: (options) => new NatsBroker(options), readCredentialsFile }),
+    connectNats(spec, platform, {
+      create: (options) => new NatsBroker(options),
+      readCredentialsFile,
+      onWarning,
+    }),
   );
 }
 

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { warnOnConsole } from "../../adapters/kit/options.ts";
 import {
   isUserSeed,
   LOGIN_SOURCE,
@@ -22,13 +21,13 @@ import { loginRefused, type NatsSpec, natsUrls, type OneNodeSpec } from "./spec.
 interface NatsRuntime {
   create(options: NatsBrokerOptions & WithLoginSource): Broker;
   readCredentialsFile(path: string): Promise<string>;
-  readonly onWarning?: (text: string) => void;
+  readonly onWarning: (text: string) => void;
 }
 
 export async function connectNats(
   spec: NatsSpec | OneNodeSpec,
   platform: Platform,
-  { create, readCredentialsFile, onWarning = warnOnConsole }: NatsRuntime,
+  { create, readCredentialsFile, onWarning }: NatsRuntime,
 ): Promise<Broker> {
   const { prefix, replicas, maxBytes, storage, index, connectTimeoutMs } = spec;
   const { token, user, password, nkeySeed, credentialsFile } = spec.login;

@@ -5,6 +5,7 @@
  */
 
 import { readFile } from "node:fs/promises";
+import { warnOnce } from "../../adapters/kit/warnings.ts";
 import type { SqlSource } from "../../adapters/sqlite/mod.ts";
 import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
@@ -80,8 +81,9 @@ export async function connectBroker(
         // The client would send this parameter to the server.
         const url = spec.url.replace(/(?<=[?&])listen=\w+&?/g, "");
         const isPolling = /[?&]listen=false\b/.test(spec.url);
+        const warn = warnOnce(onWarning);
         const client = replaceableClient(() =>
-          postgres(url, { onnotice: ({ message = "" }) => onWarning(`Postgres: ${message}`) }),
+          postgres(url, { onnotice: ({ message = "" }) => warn(`Postgres: ${message}`, true) }),
         );
         return new PostgresBroker({
           client,

@@ -103,7 +103,7 @@ export class KeyTurns {
     } catch (error) {
       if (!(error instanceof StreamFullError)) throw error;
       // The caller's ack must go on, because it makes room.
-      queue.link.warn(`Jobs of queue ${queue.name} cannot take their key's turn. ${error.message}`);
+      queue.link.warn(`Jobs of queue ${queue.name} cannot take their key's turn. ${error.message}`, true);
       this.#repairAt = -Infinity;
       return advances.map(() => false);
     }

@@ -13,6 +13,7 @@ import {
   QueueAbsentError,
   TooLargeError,
 } from "../../../src/errors.ts";
+import type { LogSink } from "../../../src/log.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 
 export interface SharedConnection {
@@ -27,7 +28,8 @@ interface Shared extends Pick<SharedConnection, "workers"> {
   readonly opening: Promise<Broker>;
   /** The error classes of the copy of Eddy that opened the broker. */
   readonly errors: typeof ERRORS;
-  users: number;
+  /** The option `log` of each app that uses the broker. */
+  readonly logs: (LogSink | undefined)[];
 }
 
 /** The classes of the errors that brokers throw. */
@@ -44,13 +46,18 @@ const copies = new Set([ERRORS]);
 const CONNECTIONS = Symbol.for("eddy.connections");
 
 /** Returns the connection with this key. Opens it if the process has none. */
-export async function sharedConnection(key: unknown, open: () => Promise<Broker>): Promise<SharedConnection> {
+export async function sharedConnection(
+  key: unknown,
+  log: LogSink | undefined,
+  open: (logs: Shared["logs"]) => Promise<Broker>,
+): Promise<SharedConnection> {
   const globals = globalThis as { [CONNECTIONS]?: Map<unknown, Shared> };
   globals[CONNECTIONS] ??= new Map();
   const all = globals[CONNECTIONS];
-  const shared = all.get(key) ?? { opening: open(), errors: ERRORS, workers: new Map(), users: 0 };
+  const logs = all.get(key)?.logs ?? [];
+  logs.push(log);
+  const shared = all.get(key) ?? { opening: open(logs), errors: ERRORS, workers: new Map(), logs };
   all.set(key, shared);
-  shared.users += 1;
   recognizeErrors(shared.errors);
   const broker = await shared.opening.catch((error) => {
     all.delete(key);
@@ -60,8 +67,8 @@ export async function sharedConnection(key: unknown, open: () => Promise<Broker>
     broker,
     workers: shared.workers,
     async release() {
-      shared.users -= 1;
-      if (shared.users > 0) return;
+      logs.splice(logs.indexOf(log), 1);
+      if (logs.length > 0) return;
       all.delete(key);
       await broker.close();
     },

@@ -7,6 +7,7 @@
 import process from "node:process";
 import { getPath } from "hono/utils/url";
 import * as v from "valibot";
+import { redirectWarnings } from "../../../adapters/kit/warnings.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { logIn } from "../../../src/partitions/definition.ts";
@@ -15,6 +16,7 @@ import { withListener } from "../../../src/worker/listeners.ts";
 import { describeBroker } from "../../brokers/spec.ts";
 import { shareVercelToken } from "../../platform/process/vercel_token.ts";
 import { consoleLog } from "../../platform/shared/console_log.ts";
+import { brokerWarnings } from "../broker_warnings.ts";
 import type { Host, RouteHandler, StartOptions, Tokens } from "../host.ts";
 import { brokerSpec, type Settings } from "../options.ts";
 import { variablesIn } from "../partition_options.ts";
@@ -127,7 +129,9 @@ async function openSession(
 ): Promise<Session> {
   const { platform, openBroker } = detectRuntime();
   if (typeof broker === "function") {
-    const connection = await sharedConnection(broker, async () => broker(process.env, platform));
+    const connection = await sharedConnection(broker, log, async (logs) =>
+      redirectWarnings(await broker(process.env, platform), brokerWarnings({ broker, partition }, logs)),
+    );
     return new Session(connection, platform, worker, budget, log);
   }
   const spec = brokerSpec(broker, variablesIn(partition, process.env));
@@ -140,7 +144,9 @@ async function openSession(
   }
   const warning = broker === undefined ? unloadedBrokerWarning() : undefined;
   if (warning !== undefined) (log ?? consoleLog)("warn", warning, {});
-  const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
+  const connection = await sharedConnection(JSON.stringify(spec), log, (logs) =>
+    openBroker(spec, platform, brokerWarnings({ broker, partition }, logs)),
+  );
   return new Session(connection, platform, worker, budget, log);
 }
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { Warn } from "../../../adapters/kit/warnings.ts";
 import type { Broker } from "../../../src/broker.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { dashboard as files } from "../../../src/http/dashboard/mod.ts";
@@ -31,8 +32,8 @@ export function appJobs(options: JobsOptions, connectUrl: ConnectUrl, choose: Ch
 }
 
 /** Opens Redis over HTTP, and refuses other brokers. Their adapters would be in every Worker's bundle. */
-export async function connectOverHttp(spec: BrokerSpec, platform: Platform): Promise<Broker> {
-  if (spec.kind === "redis") return await connectRedisOverHttp(spec, platform);
+export async function connectOverHttp(spec: BrokerSpec, platform: Platform, warn?: Warn): Promise<Broker> {
+  if (spec.kind === "redis") return await connectRedisOverHttp(spec, platform, warn);
   throw new InvalidOptionError(
     "This Worker has no usable broker. Set EDDY_BROKER to an https:// (Redis) or wss:// (NATS) URL, and " +
       "EDDY_BROKER_TOKEN to its token. Or pass a function as broker, or bind QueueObject as EDDY_QUEUE and " +

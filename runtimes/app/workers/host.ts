@@ -5,6 +5,7 @@
  * @module
  */
 import { env as bindings, waitUntil } from "cloudflare:workers";
+import { redirectWarnings, type Warn } from "../../../adapters/kit/warnings.ts";
 import type { Broker } from "../../../src/broker.ts";
 import { NotSupportedError } from "../../../src/errors.ts";
 import type { Platform } from "../../../src/platform.ts";
@@ -16,6 +17,7 @@ import { workersLimits } from "../../platform/workers/limits.ts";
 import { type InvocationOptions, Invocations } from "../../workers/invocations.ts";
 import { DurableObjectBroker } from "../../workers/objects/broker.ts";
 import type { InvocationContext, ObjectNamespace } from "../../workers/types.ts";
+import { brokerWarnings } from "../broker_warnings.ts";
 import { DRAIN_MS, type DrainOptions, type Host } from "../host.ts";
 import type { Settings, Variables } from "../options.ts";
 import { objectPrefix, variablesIn } from "../partition_options.ts";
@@ -32,7 +34,12 @@ interface SharedCalls {
 }
 
 /** Opens the broker that a URL names, or else the one that the variables name. */
-export type ConnectUrl = (url: string | undefined, env: Variables, platform: Platform) => Promise<Broker>;
+export type ConnectUrl = (
+  url: string | undefined,
+  env: Variables,
+  platform: Platform,
+  warn: Warn,
+) => Promise<Broker>;
 
 export interface WorkersHost extends Host {
   readonly settings: Settings;
@@ -149,9 +156,10 @@ export function drainsOf(settings: Settings): ObjectNamespace | undefined {
 
 async function connect(settings: Settings, platform: Platform, connectUrl: ConnectUrl): Promise<Broker> {
   const { broker } = settings;
-  if (typeof broker === "function") return await broker(env, platform);
+  const warn = brokerWarnings(settings, [settings.log]);
+  if (typeof broker === "function") return redirectWarnings(await broker(env, platform), warn);
   const namespace = namespaceOf(settings);
   if (namespace === undefined)
-    return await connectUrl(broker, variablesIn(settings.partition, env), platform);
+    return await connectUrl(broker, variablesIn(settings.partition, env), platform, warn);
   return new DurableObjectBroker({ namespace, objectName: (queue) => (objectPrefix(broker) ?? "") + queue });
 }

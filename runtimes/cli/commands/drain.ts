@@ -11,6 +11,7 @@ import { shownDuration } from "../../../src/util/duration_text.ts";
 import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
 import { outcomesOf } from "../../../src/worker/drain/report_words.ts";
 import type { EventListener } from "../../../src/worker/events.ts";
+import { harmless } from "../../platform/workers/console_log.ts";
 import { announceBroker } from "../broker_notice.ts";
 import {
   BROKER_FLAG,
@@ -120,6 +121,7 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
       wallNow: () => platform.wallNow(),
     });
     if (isExample) log("info", "There is no ./worker.ts, so the example runs", { worker: file });
+    const appLog = harmless(definition.log ?? log);
     const events = new EventLog(platform, log);
     const forgetStrays = logStrayFaults(log);
     const stop = new AbortController();
@@ -133,7 +135,7 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
           context,
           partitions,
           (opened) => drainOpened(context, opened, definition, deps, events),
-          (text, partition) => log("warn", text, { partition }),
+          (text, partition) => appLog("warn", text, { partition }),
         );
         events.close();
         return finish(drained);
@@ -158,7 +160,7 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
             queues,
           });
         },
-        (text) => log("warn", text, {}),
+        (text) => appLog("warn", text, {}),
       );
       events.close();
       return finish({ report });

@@ -15,6 +15,7 @@ import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { launchWorker } from "../../../src/worker/worker.ts";
 import { type Address, type FetchHandler, type HttpServer, isLoopback, parseAddress } from "../../address.ts";
 import { describeBroker } from "../../brokers/spec.ts";
+import { harmless } from "../../platform/workers/console_log.ts";
 import {
   BROKER_FLAG,
   type Context,
@@ -97,6 +98,7 @@ node_modules and hidden folders. On Deno it needs -A.`,
     const http = httpOptions(flags.http, context, flags["max-body-bytes"], log);
     const task: Work = { context, definition, log, http, wait: flags.wait };
     const queues = definition.queues.map((one) => one.handler.queue.name).join(",");
+    const appLog = harmless(definition.log ?? log);
     const partitions = chosenPartitions(context, flags.broker);
     if (partitions !== undefined) {
       log("info", "Starting", { worker: file, partitions: partitions.names.join(","), queues });
@@ -108,7 +110,7 @@ node_modules and hidden folders. On Deno it needs -A.`,
           work(task, (events, signal, appOf) =>
             startInPartitions(opened, { ...deps, signal }, events, appOf),
           ),
-        (text, partition) => log("warn", text, { partition }),
+        (text, partition) => appLog("warn", text, { partition }),
       );
     }
     return await withBroker(
@@ -126,7 +128,7 @@ node_modules and hidden folders. On Deno it needs -A.`,
           return { running, app: running && appOf && (() => appOf({ broker, definition, log }, running)) };
         });
       },
-      (text) => log("warn", text, {}),
+      (text) => appLog("warn", text, {}),
     );
   },
 });

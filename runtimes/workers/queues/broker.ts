@@ -4,6 +4,7 @@
  * @module
  */
 import * as v from "valibot";
+import { registerWarnings, type Warn, warnOnConsole } from "../../../adapters/kit/warnings.ts";
 import type {
   Broker,
   BrokerLimits,
@@ -19,7 +20,6 @@ import { withoutMark } from "../../../src/define/checked.ts";
 import { BrokerError, BrokerRefusedError, describeThrown } from "../../../src/errors.ts";
 import { EXPIRES_HEADER } from "../../../src/job/enqueue/new_jobs.ts";
 import { having, invalid, options, validate } from "../../../src/util/validate.ts";
-import { consoleLog } from "../../platform/workers/console_log.ts";
 import type { MessageToSend, QueueBinding } from "../types.ts";
 import { RETENTION_FIELDS, Retention, type RetentionOptions } from "./retention.ts";
 
@@ -56,6 +56,7 @@ export class CloudflareQueues implements Broker {
   readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["delay", "dottedNames"]);
   readonly #bindings: Readonly<Record<string, QueueBinding>>;
   readonly #retention: Retention;
+  readonly #warnings = { warn: warnOnConsole };
   #requests = 0;
 
   /**
@@ -65,6 +66,7 @@ export class CloudflareQueues implements Broker {
   constructor(bindings: Readonly<Record<string, QueueBinding>>, retention: RetentionOptions = {}) {
     this.#bindings = validate(BINDINGS, bindings, "for Cloudflare Queues");
     this.#retention = new Retention(validate(options(RETENTION_FIELDS), retention, "for Cloudflare Queues"));
+    registerWarnings(this, this.#warnings);
   }
 
   get requests(): number {
@@ -77,7 +79,7 @@ export class CloudflareQueues implements Broker {
       const why = `expected its binding, as in new CloudflareQueues({ ${name}: env.BINDING })`;
       throw invalid(name, undefined, "for Cloudflare Queues", why);
     }
-    return new SendingQueue(name, settings, this.#retention, (messages) => {
+    return new SendingQueue(name, settings, this.#retention, this.#warnings.warn, (messages) => {
       this.#requests += 1;
       return binding.sendBatch(messages);
     });
@@ -92,12 +94,14 @@ class SendingQueue implements BrokerQueue {
   readonly opensOnEnqueue = true;
   readonly #isForWorker: boolean;
   readonly #retention: Retention;
+  readonly #warn: Warn;
   readonly #send: QueueBinding["sendBatch"];
 
   constructor(
     name: string,
     { leaseMs, rules }: QueueSettings,
     retention: Retention,
+    warn: Warn,
     send: QueueBinding["sendBatch"],
   ) {
     this.name = name;
@@ -111,6 +115,7 @@ class SendingQueue implements BrokerQueue {
     // Only workers have rules.
     this.#isForWorker = rules !== undefined;
     this.#retention = retention;
+    this.#warn = warn;
     this.#send = send;
   }
 
@@ -144,10 +149,15 @@ class SendingQueue implements BrokerQueue {
       throw new RangeError(`Cloudflare Queues delays a job for at most 24 hours, and delay is ${delayMs} ms`);
     }
     if (delayMs <= dueWithinMs) return jobs;
-    const why = `Cloudflare Queues deletes a job after ${ms} ms, and delay is ${delayMs} ms`;
-    if (!isAssumed) throw new RangeError(`${why}. Use at most ${dueWithinMs}, or a longer retention period`);
+    const why = `Cloudflare Queues deletes a job after ${ms} ms`;
+    if (!isAssumed)
+      throw new RangeError(
+        `${why}, and delay is ${delayMs} ms. Use at most ${dueWithinMs}, or a longer retention period`,
+      );
     const what = 'If your plan is not the free one, pass { plan: "paid" } to CloudflareQueues';
-    consoleLog("warn", `${why}. It is shortened to ${dueWithinMs}. ${what}`, { queue: this.name });
+    this.#warn(
+      `${why}, and a delay in queue ${this.name} is too long. It is shortened to ${dueWithinMs}. ${what}`,
+    );
     return jobs.map((job) => ({ ...job, delayMs: Math.min(job.delayMs, dueWithinMs) }));
   }
 

@@ -8,7 +8,7 @@ import { startGateway } from "../../../tools/gateway/gateway.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { freePort } from "../../support/kept_server.ts";
 import { holdingServer } from "./holding_server.ts";
-import { type Ended, startEddy } from "./process.ts";
+import { type Ended, scratch, startEddy } from "./process.ts";
 import { eddy } from "./warm_process.ts";
 
 const HELD = join(resolve(import.meta.dir, "../../.."), "tests/surfaces/cli/held_worker.ts");
@@ -212,4 +212,24 @@ test("`demo prefetch` passes", async () => {
   expect(ended.out).toStartWith(`broker: ${redis.gateway.url}\n`);
   expect(ended.out).toMatch(/PASS: 5 checks\n$/);
   expectNoSecret(ended);
+});
+
+test("a broker's warning goes to the app's own log, like the worker's other lines", async () => {
+  const own = await startRedisOverHttp({}, { token: TOKEN });
+  try {
+    await using folder = await scratch({
+      "worker.ts": `import { createJobs, queue } from ${JSON.stringify(resolve(import.meta.dir, "../../../runtimes/app/mod.ts"))};
+        const log = (level, message) => console.log("own", level, message);
+        export const jobs = createJobs({ queues: [queue("q").handle(() => {})], log });`,
+    });
+    const options = { cwd: folder.path, env: reach(own.gateway.url) };
+    await using drain = startEddy(["drain"], options);
+    const { out, err } = await drain.exited();
+    expect(out).toMatch(/^own warn Redis at \S+ has no append-only file/m);
+    expect(err).not.toContain("append-only");
+    await using worker = startEddy(["worker"], options);
+    await worker.outputs(/own warn Redis at \S+ has no append-only file/);
+  } finally {
+    await own.stop();
+  }
 });
