@@ -3,8 +3,10 @@
  *
  * @module
  */
+
 import type { JobState } from "../../src/broker.ts";
 import { statusOf } from "../../src/job/status.ts";
+import { measuredDuration } from "../../src/util/duration_text.ts";
 import type { RunDetails } from "../../src/workflow/journal/details.ts";
 
 /** Returns the broker's name for a value of `--state`. */
@@ -20,11 +22,15 @@ export function shownReason({ status, reason = "" }: RunDetails): string {
   return status === "failed" ? `cannot be resumed: ${reason}` : reason;
 }
 
-/** Returns `2 of 5`. Undefined for a run, whose steps count their own, and for a job that only waits. */
+/**
+ * Returns `2 of 5`, or `5 of 5 in 9s`. Undefined for a run, whose steps count their own, and for a job that
+ * only waits.
+ */
 export function shownAttempts(
-  job: Parameters<typeof statusOf>[0],
+  job: Parameters<typeof statusOf>[0] & { readonly triedMs?: number | undefined },
   maxAttempts: number | undefined,
 ): string | undefined {
   if (job.run !== undefined || (job.attempts === 0 && job.waitingFor !== undefined)) return undefined;
-  return `${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`;
+  const span = job.triedMs === undefined ? "" : ` in ${measuredDuration(job.triedMs)}`;
+  return `${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}${span}`;
 }

@@ -9,7 +9,7 @@
  * @module
  */
 
-import type { Delivery, FollowUp, NewJob, RawBody } from "../broker.ts";
+import type { Delivery, FollowUp, NewJob, PeekedJob, RawBody } from "../broker.ts";
 import type { JobFailure } from "../errors.ts";
 import type { JobTraits } from "../loop/records.ts";
 import type { JournalEntry, SavedRun } from "./saved_run.ts";
@@ -91,6 +91,10 @@ export interface Saved extends SavedRun {
   readonly failure?: JobFailure;
   /** Why earlier attempts failed, oldest first. */
   readonly failures?: readonly JobFailure[];
+  /** When the first attempt began, in Unix milliseconds. Set when it has failed, until the job is dead. */
+  readonly triedSince?: number | undefined;
+  /** The milliseconds from then to the end of the last attempt, if a dead letter has used up its attempts. */
+  readonly triedMs?: number | undefined;
   /** True if the job was a dead letter. It was put back to run, so it does not expire any more. */
   readonly wasDead?: boolean;
   /** How many signals the plain child of a run had when it became a dead letter. */
@@ -155,6 +159,12 @@ function readLine(text: string): Saved {
 export function attemptOf({ attempt, saved }: Delivery): number {
   if (attempt === 1 || saved === undefined) return attempt;
   return Math.max(1, attempt - (readSaved(saved).freeAttempts ?? 0));
+}
+
+/** Returns for how long a dead letter was tried, if that is known. A redriven job keeps the saved field. */
+export function triedOf({ state, saved }: PeekedJob): Pick<Saved, "triedMs"> {
+  const { triedMs } = state === "dead" ? readSaved(saved) : {};
+  return triedMs === undefined ? {} : { triedMs };
 }
 
 /** True for the attempts of a job or step that run alone after a crash. See last_chances.ts. */

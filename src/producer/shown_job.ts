@@ -9,7 +9,7 @@ import { toText } from "../define/body.ts";
 import { shownValue } from "../define/shown_value.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { shownHeaders } from "../job/groups/headers.ts";
-import { readSaved, sendersHeaders } from "../job/saved.ts";
+import { readSaved, sendersHeaders, triedOf } from "../job/saved.ts";
 import { type JobWait, waitingFor } from "../job/waits/details.ts";
 import { toBase64 } from "../util/base64.ts";
 import { type RunDetails, runOf } from "../workflow/journal/details.ts";
@@ -66,6 +66,8 @@ export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" |
   /** The first of the job's `waitCount` waits. */
   readonly waitingFor?: readonly JobWait[];
   readonly waitCount?: number;
+  /** The milliseconds from a dead letter's first attempt to the end of its last, if it used up several. */
+  readonly triedMs?: number | undefined;
   /** Set for a run that has begun. */
   readonly run?: RunDetails;
 }
@@ -81,7 +83,7 @@ export function listedJob(peeked: PeekedJob, withBody: boolean): Record<string, 
     ? { ...job, waitingFor: waits.slice(0, LISTED_WAITS), waitCount: waits.length }
     : job;
   const run = runOf(job, readSaved(peeked.saved));
-  return shownWithBody({ ...listed, ...(run && { run }), body: job.body }, withBody);
+  return shownWithBody({ ...listed, ...triedOf(peeked), ...(run && { run }), body: job.body }, withBody);
 }
 
 /** Returns a page of the jobs in one state, as lists show them. */

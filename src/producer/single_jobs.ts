@@ -26,7 +26,7 @@ import { type GroupTies, shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { tagsOf } from "../job/list/entries.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
-import { hasJobSteps, type JobNote, readSaved, sendersHeaders } from "../job/saved.ts";
+import { hasJobSteps, type JobNote, readSaved, sendersHeaders, triedOf } from "../job/saved.ts";
 import type { JournalEntry } from "../job/saved_run.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { encodeSignal, type Signalled, unknownReceiver } from "../job/waits/signal.ts";
@@ -74,6 +74,8 @@ export interface JobDetails
   readonly failure?: JobFailure | undefined;
   /** Why about ten attempts before it failed, oldest first, without stacks. Unset if there were none. */
   readonly failures?: readonly JobFailure[];
+  /** The milliseconds from a dead letter's first attempt to the end of its last, if it used up several. */
+  readonly triedMs?: number | undefined;
   /** The last value that its handler gave to `job.progress`. */
   readonly progress?: unknown;
   readonly notes: readonly JobNote[];
@@ -333,6 +335,7 @@ export function detailsOf(queue: string, job: PeekedJob, use: ValueUse = "shown"
       : earlier;
   return {
     ...rest,
+    ...triedOf(job),
     ...tiesOf(job.headers),
     ...waitDetailsOf(job),
     headers: shownHeaders(sendersHeaders(job)),

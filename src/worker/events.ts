@@ -60,6 +60,8 @@ export type QueueEvent =
       readonly blocked?: string;
       /** In how many milliseconds the job runs again, if it is retried. At the latest, if it waits. */
       readonly retryInMs?: number;
+      /** For how many milliseconds a plain job was tried, if it has now used up several attempts. */
+      readonly triedMs?: number;
     }
   /** An attempt of a step or an undo has failed, or a run has become blocked or left work not undone. */
   | {

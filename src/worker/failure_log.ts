@@ -8,12 +8,15 @@ import { BrokerRefusedError, stackOf } from "../errors.ts";
 import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
+import { measuredDuration } from "../util/duration_text.ts";
 import type { EddyEvent, EventListener } from "./events.ts";
 
 /** The shortest time between two lines about a queue's failing broker, in milliseconds. */
 const EVERY_MS = 5_000;
 /** The most characters of a logged stack. */
 const MAX_STACK_LENGTH = 10_000;
+/** Retries that end sooner would not outlast an ordinary outage, in milliseconds. */
+const SHORT_TRIES_MS = 600_000;
 
 /** The log's state for a failing broker. Kept after it recovers, so a flapping one is not logged often. */
 interface Trouble {
@@ -87,11 +90,17 @@ export class FailureLog {
   #finished(event: EddyEvent & { type: "finished" }): void {
     if (event.verdict !== "retry" && event.verdict !== "dead") return;
     const stack = event.error && stackOf(event.error);
+    const { triedMs } = event;
+    const isShort = triedMs !== undefined && triedMs < SHORT_TRIES_MS;
     const fields = {
       queue: event.queue,
       job: event.jobId,
       attempt: event.attempt,
       ms: Math.round(event.ranMs),
+      ...(triedMs === undefined
+        ? {}
+        : { tried: `${event.attempt} attempts in ${measuredDuration(triedMs)}` }),
+      ...(isShort ? { fix: "To outlast an outage, raise maxAttempts and backoff" } : {}),
       ...(event.retryInMs === undefined ? {} : { retryInMs: Math.round(event.retryInMs) }),
       ...(event.reason === undefined ? {} : { error: event.reason }),
       ...(stack === undefined ? {} : { stack: stack.slice(0, MAX_STACK_LENGTH) }),

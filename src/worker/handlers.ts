@@ -16,7 +16,7 @@ import { retryDelay } from "../job/running/backoff.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { untilDeploy, waitsForDeploy } from "../job/running/until_deploy.ts";
-import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../job/saved.ts";
+import { attemptOf, hasWaited, isRun, outlivesExpiry, readSaved } from "../job/saved.ts";
 import type { Resource } from "../loop/budget/planning.ts";
 import type { CutShort } from "../loop/budget/questions.ts";
 import { reportedAs } from "../loop/events.ts";
@@ -259,7 +259,8 @@ export class HandlerRunner implements Runner<ActiveCall> {
       }
       const verdict = this.#verdictOf(held, job, outcome, now, lateEnd);
       const ending = job.complete(verdict, outcome, cutoff?.doesNotFit);
-      const whole = withWork(this.#deps, ending, job, this.#deps.context.options.keepDone ?? job.keepDone);
+      const keepDone = this.#deps.context.options.keepDone ?? job.keepDone;
+      const whole = withWork(this.#deps, ending, job, keepDone, now - call.startedAt);
       if (whole.kind === "ack") state.setAck(held, whole);
       if (held.isOver) this.lateSuccesses.lost(held);
       else this.#finishJob(held, whole, now, ranMs, ending.outcome, ending.otherwise);
@@ -391,6 +392,8 @@ export class HandlerRunner implements Runner<ActiveCall> {
           },
         );
     }
+    const { triedMs } = verdict.kind === "dead" ? readSaved(verdict.saved) : {};
+    if (triedMs !== undefined) event.triedMs = triedMs;
     if (verdict.kind === "retry") event.retryInMs = verdict.delayMs;
     this.#deps.events.emit(event);
   }

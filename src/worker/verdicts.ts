@@ -107,15 +107,18 @@ export function verdictOf(outcome: Outcome, context: VerdictContext): Verdict {
 /**
  * Adds to a verdict what the job leaves behind. If it is done, that is its follow-ups and, where the queue
  * keeps finished jobs, its result. Otherwise it is what the handler saved, and why it failed.
+ *
+ * @param ranMs how long the call of the handler took.
  */
 export function withWork(
   deps: WorkDeps,
   ending: Ending,
   job: ActiveJob,
   keepDone?: Required<KeepDoneOptions>,
+  ranMs = 0,
 ): Verdict {
   if (ending.isWhole) return ending.verdict;
-  return withListing(deps.context, job.delivery, withOwnWork(deps, ending, job, keepDone));
+  return withListing(deps.context, job.delivery, withOwnWork(deps, ending, job, keepDone, ranMs));
 }
 
 interface WorkDeps {
@@ -129,6 +132,7 @@ function withOwnWork(
   { verdict: own, outcome }: Ending,
   job: ActiveJob,
   keepDone: Required<KeepDoneOptions> | undefined,
+  ranMs: number,
 ): Verdict {
   const fields = own.kind === "dead" ? fieldsOf(own.error, outcome) : undefined;
   const answered = withAnswer(own, job, outcome, platform, fields);
@@ -155,6 +159,10 @@ function withOwnWork(
     const at = platform.wallNow();
     job.work.setFailure({ message: verdict.error ?? "", stack: stackOf(error), attempt, at });
   }
+  if (verdict.kind === "retry" && !verdict.isFree && job.attempt === 1 && !context.isWorkflow)
+    job.work.setTriedSince(Math.round(platform.wallNow() - ranMs));
+  if (verdict.kind === "dead" && job.delivery.saved !== undefined)
+    job.work.endTries(job.attempt === context.options.maxAttempts ? platform.wallNow() : undefined);
   if (verdict.kind === "dead" && (job.steps !== undefined || job.delivery.saved !== undefined))
     reportUnsent(job);
   if (verdict.kind === "dead" && EXPIRES_HEADER in job.headers) job.work.setDead();

@@ -294,6 +294,22 @@ export class SavedWork implements Work {
     this.#add({ failure: cut, failures: earlier.slice(-MAX_EARLIER_FAILURES) });
   }
 
+  setTriedSince(triedSince: number): void {
+    this.#add({ triedSince });
+  }
+
+  /**
+   * Call when the job becomes a dead letter, so that a redrive starts a new span.
+   *
+   * @param at when its last attempt ended. Undefined if it had attempts left, or that one had no verdict.
+   */
+  endTries(at: number | undefined): void {
+    const { triedSince: since, triedMs: earlierMs } = this.#saved;
+    if (since === undefined && earlierMs === undefined) return;
+    const triedMs = since === undefined || at === undefined ? undefined : Math.max(0, Math.round(at - since));
+    this.#add({ triedSince: undefined, triedMs });
+  }
+
   /** Call when the run has a verdict, and so was not killed. */
   setFreeAttempts(count: number): void {
     if (count !== (this.#saved.freeAttempts ?? 0)) this.#add({ freeAttempts: count });

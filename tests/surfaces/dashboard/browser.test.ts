@@ -190,6 +190,25 @@ test("all failed attempts of a job are in its timeline", async () => {
   expect(titles).toEqual(["Enqueued", "Attempt 1 failed", "Attempt 2 failed", "Failed after 2 attempts"]);
 });
 
+test("the list and the page of a dead letter say for how long it was tried", async () => {
+  const { page } = await signedIn("#/queues/hostile");
+  await page.setRequestInterception(true);
+  const job = { id: "slow", state: "dead", attempts: 5, triedMs: 9_000, enqueuedAt: 0, diedAt: 60_000 };
+  const whole = { ...job, queue: "hostile", priority: "normal", headers: {}, steps: {}, notes: [] };
+  page.on("request", async (request) => {
+    const { pathname } = new URL(request.url());
+    const reply = { dead: { jobs: [{ ...whole, error: "An outage" }] }, slow: whole }[
+      pathname.split("/").at(-1)
+    ];
+    if (reply === undefined) return await request.continue();
+    await request.respond({ contentType: "application/json", body: JSON.stringify(reply) });
+  });
+  await page.evaluate(() => (location.hash = "#/queues/hostile/dead"));
+  await sees(page, "5 attempts in 9 s");
+  await click(page, "An outage");
+  await sees(page, "Failed after 5 attempts in 9 s");
+});
+
 test("a queue is paused for a time, and resumed", async () => {
   const { page, faults } = await signedIn("#/queues/reports");
   await click(page, "Pause");

@@ -5,6 +5,7 @@
  */
 
 import type { QueueRules } from "../../../broker.ts";
+import type { ListedJob } from "../../../producer/shown_job.ts";
 import { timeSpan } from "../../../util/time_span.ts";
 
 const WHOLE = new Intl.NumberFormat("en");
@@ -36,6 +37,11 @@ const SECOND = 1_000;
 /** Like `timeSpan`, with the fractions of a millisecond. */
 export function duration(ms: number): string {
   return ms < 1 ? `${FEW_DIGITS.format(Math.max(0, ms))} ms` : timeSpan(ms);
+}
+
+/** Returns a job's attempts: `1 attempt`, or `5 attempts in 9 s` for a dead letter that has used them up. */
+export function attemptsText({ attempts, triedMs }: Pick<ListedJob, "attempts" | "triedMs">): string {
+  return counted(attempts, "attempt") + (triedMs === undefined ? "" : ` in ${duration(triedMs)}`);
 }
 
 /** Returns how far a time is from now: `3 min ago`, `in 2 h`. */

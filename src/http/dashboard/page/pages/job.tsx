@@ -9,7 +9,7 @@ import { statusOf } from "../../../../job/status.ts";
 import { useCanChange } from "../access.ts";
 import { cancel, redrive, runAgain, runNow } from "../actions.tsx";
 import { type Job, queuePath, usePolled } from "../api.ts";
-import { capital, clock, counted, duration, fromNow, visible } from "../format.ts";
+import { attemptsText, capital, clock, duration, fromNow, visible } from "../format.ts";
 import { Body, Facts, Progress, Values } from "../parts/facts.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { RunActions } from "../parts/run_actions.tsx";
@@ -143,7 +143,7 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
     past.push({
       at: diedAt,
       kind: "dead",
-      title: attempts > 0 ? `Failed after ${counted(attempts, "attempt")}` : "Failed",
+      title: attempts > 0 ? `Failed after ${attemptsText(job)}` : "Failed",
     });
   if (state === "done") {
     const more = job.result === undefined ? job.resultLost : <Hidden label="Result" value={job.result} />;

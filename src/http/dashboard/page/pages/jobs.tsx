@@ -14,6 +14,7 @@ import { useCanChange, useLacks } from "../access.ts";
 import { redrive, removeSome } from "../actions.tsx";
 import { queuePath, usePolled } from "../api.ts";
 import {
+  attemptsText,
   clock,
   count,
   counted,
@@ -266,7 +267,7 @@ export function JobLine({ queue, job }: { readonly queue: string; readonly job: 
         {(job.run || job.state === "delayed") && <span>{statusOf(job)}</span>}
         {key !== undefined && <span>key {key}</span>}
         {priority !== "normal" && <span>{priority} priority</span>}
-        {attempts > 0 && !job.run && !wait && <span>{counted(attempts, "attempt")}</span>}
+        {attempts > 0 && !job.run && !wait && <span>{attemptsText(job)}</span>}
       </span>
       <Moment {...job} />
     </a>
