@@ -73,6 +73,13 @@ export class BaseNatsBroker implements Broker {
     this.#options = resolveNatsOptions(options);
     this.#link = new NatsLink(this.#options);
     registerWarnings(this, this.#link);
+    // Otherwise this waits for the first queue, so that `createJobs` can redirect the warnings.
+    if (options.onWarning !== undefined) this.#warnOfIgnoredParameters();
+  }
+
+  #warnOfIgnoredParameters(): void {
+    for (const name of ignoredParameters(this.#options))
+      this.#link.warn(`NatsBroker ignores ?${name}= in its URL. Pass the option ${name}`);
   }
 
   get capabilities(): ReadonlySet<Capability> {
@@ -96,9 +103,7 @@ export class BaseNatsBroker implements Broker {
   #partsOf(name: string): QueueParts {
     let parts = this.#queues.get(name);
     if (parts === undefined) {
-      // In the constructor, this would come before `createJobs` has redirected the warnings.
-      for (const option of ignoredParameters(this.#options))
-        this.#link.warn(`NatsBroker ignores ?${option}= in its URL. Pass the option ${option}`);
+      this.#warnOfIgnoredParameters();
       const state = new NatsQueueState(name, this.#link, this.#options);
       parts = new QueueParts(state, (other) => this.#partsOf(other).tracking);
       this.#queues.set(name, parts);
