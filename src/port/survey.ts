@@ -26,8 +26,7 @@ export interface SurveyedQueue {
 /** With `readsNote`, a broker with `noteDrain` adds the queue's note, or `""` if it has none. */
 export type QueueOutlook = {
   readonly drainNote?: string | undefined;
-} & /** The queue may lack the caller's rules or schedules, or may not exist. */
-(
+} /** The queue may lack the caller's rules or schedules, or may not exist. */ & (
   | { readonly kind: "unknown" }
   /** The queue is set up. It may have ready or held jobs, or due records. */
   | { readonly kind: "busy" }

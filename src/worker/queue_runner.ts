@@ -21,7 +21,7 @@ import { sendRequest } from "../loop/send_request.ts";
 import type { JobView, RequestView } from "../loop/views.ts";
 import { shownId } from "../names.ts";
 import { ignoreRejection, withDeadline } from "../util/async.ts";
-import { timeSpan } from "../util/time_span.ts";
+import { timeSpan } from "../util/duration_text.ts";
 import type { ActiveCall } from "./active_call.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { HandOver } from "./hand_over.ts";

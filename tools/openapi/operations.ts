@@ -101,7 +101,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "GET /health": {
     id: "getHealth",
     tag: "Worker",
-    summary: "Returns whether the worker runs and the broker can be reached",
+    summary: "Returns whether the worker runs, and the broker can be reached and takes its options",
     responses: { 200: response.HEALTH, 503: response.HEALTH },
   },
   "GET /metrics": {

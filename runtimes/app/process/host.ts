@@ -139,7 +139,7 @@ async function openSession(
   if (host !== undefined) {
     const why = `Cannot keep jobs in ${describeBroker(spec)} on ${host}: they are lost with the instance`;
     throw new InvalidOptionError(
-      `${why}. Set EDDY_BROKER, or the option broker, to the URL of Postgres or Redis`,
+      `${why}. Set EDDY_BROKER, or the option broker, to the URL of Postgres, Redis or NATS`,
     );
   }
   const warning = broker === undefined ? unloadedBrokerWarning() : undefined;

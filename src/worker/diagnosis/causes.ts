@@ -6,7 +6,7 @@
 import type { QueueSizes } from "../../broker.ts";
 import type { DrainEnd } from "../../job/running/job_budget.ts";
 import { counted } from "../../util/counted.ts";
-import { timeSpan } from "../../util/time_span.ts";
+import { timeSpan } from "../../util/duration_text.ts";
 import { type LastDrain, NOTE_EVERY_MS } from "../drain/last_drain.ts";
 import { lastDrainWords } from "../drain/report_words.ts";
 import { LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";

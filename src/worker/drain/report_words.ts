@@ -4,7 +4,7 @@
  * @module
  */
 import { counted } from "../../util/counted.ts";
-import { timeSpan } from "../../util/time_span.ts";
+import { timeSpan } from "../../util/duration_text.ts";
 import type { LastDrain } from "./last_drain.ts";
 import type { DrainReport } from "./report.ts";
 

@@ -54,8 +54,8 @@ export const NATS: readonly Mutant[] = [
     name: "nats-strays-go-back",
     loses: "jobs that come after their claim has failed are released at once",
     file: "adapters/nats/claim.ts",
-    search: "if (!this.#isPolling) this.#late(message);",
-    replace: "if (!this.#isPolling) return;",
+    search: "if (isLate) this.#late(message);",
+    replace: "if (isLate) return;",
     tests: PULL,
   },
   {

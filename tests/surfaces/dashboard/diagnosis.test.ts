@@ -67,11 +67,16 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
       const jobs = createJobs({ queues, broker: url, log() {}, grace: 0, ...more });
       stack.defer(() => jobs.close());
       const fetch = jobs.dashboard({ authorize: () => true });
-      const server = stack.adopt(Bun.serve({ port: 0, hostname: "127.0.0.1", fetch }), (one) => one.stop(true));
+      const server = stack.adopt(Bun.serve({ port: 0, hostname: "127.0.0.1", fetch }), (one) =>
+        one.stop(true),
+      );
       const post = { method: "POST", body: JSON.stringify({ cursor: CHECK_NAMES.length }) };
       const doctor = async () => {
         const { findings } = await (await globalThis.fetch(`${server.url}v1/doctor`, post)).json();
-        return findings.filter(({ check, message }) => check === "drains" || !/Queue mails/.test(message) || message.includes(`Queue ${name}:`));
+        return findings.filter(
+          ({ check, message }) =>
+            check === "drains" || !/Queue mails/.test(message) || message.includes(`Queue ${name}:`),
+        );
       };
       const problem = async () => (await doctor()).find(({ status }) => status !== "ok");
       const open = async () => {
@@ -99,7 +104,10 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
         },
         /** Expects that each job has run once, and that nothing is wrong any more. */
         async isCured(count: number) {
-          await eventually(() => jobs.counts(queue(name)), ({ ready, running, delayed }) => ready + running + delayed === 0);
+          await eventually(
+            () => jobs.counts(queue(name)),
+            ({ ready, running, delayed }) => ready + running + delayed === 0,
+          );
           expect([ran.length, new Set(ran).size]).toEqual([count, count]);
           expect(await problem()).toBeUndefined();
         },
@@ -111,7 +119,11 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
       const broker = connect();
       const opened = broker.queue(name, LONG);
       await opened.open();
-      const jobs = Array.from({ length: count }, (_, n) => ({ ...job(`${n}`, { body: "1", ...more }), attempts: 0, enqueuedAt }));
+      const jobs = Array.from({ length: count }, (_, n) => ({
+        ...job(`${n}`, { body: "1", ...more }),
+        attempts: 0,
+        enqueuedAt,
+      }));
       await opened.moveIn({ id: crypto.randomUUID(), jobs });
       await broker.close();
     }
@@ -122,7 +134,10 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
     const app = scene().deploy();
     await app.jobs.scheduled();
     const ended = /^The last drain ended .+, after 0 jobs\. The queues were empty/;
-    expect(await app.doctor()).toMatchObject([{ status: "ok", message: expect.stringMatching(ended) }, { status: "ok" }]);
+    expect(await app.doctor()).toMatchObject([
+      { status: "ok", message: expect.stringMatching(ended) },
+      { status: "ok" },
+    ]);
     const page = await app.open();
     await sees(page, "The queues were empty", ".last-drain");
     await click(page, "Drains");
@@ -184,8 +199,14 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
     await backlog(1);
     const app = deploy();
     await app.jobs.start();
-    await eventually(() => app.jobs.counts(queue(name)), ({ running }) => running === 1);
-    expect((await app.doctor()).find(({ check }) => check === "backlog")).toMatchObject({ status: "ok", message: `Queue ${name}: 0 ready, 1 running` });
+    await eventually(
+      () => app.jobs.counts(queue(name)),
+      ({ running }) => running === 1,
+    );
+    expect((await app.doctor()).find(({ check }) => check === "backlog")).toMatchObject({
+      status: "ok",
+      message: `Queue ${name}: 0 ready, 1 running`,
+    });
     await app.jobs.close();
     hang(false);
     await app.jobs.drain();
@@ -233,7 +254,10 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
     expect(await app.health()).toBe(200);
     await acceptOnly("renewed");
     await expect(worker.done).rejects.toThrow();
-    expect((await app.doctor())[0]).toMatchObject({ status: "failed", message: expect.stringContaining("EDDY_BROKER_TOKEN") });
+    expect((await app.doctor())[0]).toMatchObject({
+      status: "failed",
+      message: expect.stringContaining("EDDY_BROKER_TOKEN"),
+    });
     await sees(await app.open(), "EDDY_BROKER_TOKEN", "[role=alert]");
 
     await acceptOnly(TOKEN);

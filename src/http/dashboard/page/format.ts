@@ -6,7 +6,7 @@
 
 import type { QueueRules } from "../../../broker.ts";
 import type { ListedJob } from "../../../producer/shown_job.ts";
-import { timeSpan } from "../../../util/time_span.ts";
+import { timeSpan } from "../../../util/duration_text.ts";
 
 const WHOLE = new Intl.NumberFormat("en");
 const SHORT = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });

@@ -48,7 +48,8 @@ const OUTCOMES = ["acked", "retried", "dead", "released", "lost"] as const;
 
 function Drain({ at, longestMs, ...report }: DrainProps) {
   const { ms, jobs, requests, stopped, left, nextDueMs } = report;
-  const total = OUTCOMES.reduce((sum, name) => sum + report[name], 0);
+  const drawn = { ...report, acked: report.acked - (report.expired ?? 0) };
+  const total = OUTCOMES.reduce((sum, name) => sum + drawn[name], 0);
   return (
     <li>
       <time dateTime={isoTime(at)} title={clock(at)}>
@@ -60,7 +61,7 @@ function Drain({ at, longestMs, ...report }: DrainProps) {
         </h2>
         <div class="outcomes" aria-hidden="true" style={{ width: `${Math.max(2, (ms / longestMs) * 100)}%` }}>
           {OUTCOMES.map((name) => (
-            <i key={name} class={name} style={{ flexGrow: total === 0 ? 0 : report[name] }} />
+            <i key={name} class={name} style={{ flexGrow: total === 0 ? 0 : drawn[name] }} />
           ))}
         </div>
         <p>
