@@ -24,6 +24,8 @@ const MAX_LISTED = 65_536;
 export class DelayedJobs {
   /** How many jobs of a level the next listing should have. */
   toList: number = FIRST_LISTED;
+  /** True if the last jobs that came due were many and small. */
+  areSmall = false;
   readonly #subjects = new Set<string>();
   /** Earliest first. A removed job stays until it is the first one. */
   #levels: PerLevel<DelayedJob[]> = [[], [], []];
@@ -63,6 +65,7 @@ export class DelayedJobs {
 
   /** Forgets all jobs, so that they are listed again. */
   clear(): void {
+    this.areSmall = false;
     this.#subjects.clear();
     this.#levels = [[], [], []];
     this.#listedUntil = [0, 0, 0];

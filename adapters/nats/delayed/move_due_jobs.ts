@@ -5,7 +5,7 @@
  */
 
 import type { JetStreamApi, StoredMessage } from "../api.ts";
-import { allEnded, getMessage } from "../batched.ts";
+import { allEnded, MAX_READS } from "../batched.ts";
 import { listContents } from "../contents.ts";
 import { readEnvelope } from "../envelope.ts";
 import { makeReady } from "../parked.ts";
@@ -15,6 +15,8 @@ import type { JobRecords } from "../tracking/records.ts";
 
 /** The most jobs of a level that are moved at once. */
 export const MAX_MOVED = 256;
+/** `MAX_MOVED` bodies of this size fit well into what the server sends at once. */
+const SMALL_BYTES = 65_536;
 /** The known jobs are listed anew once they exceed twice the stream's subjects by this many. */
 const MAX_STALE = 1_000;
 
@@ -38,7 +40,7 @@ export async function moveDueJobs(
     delayed.learn(await listContents(queue, api, delayed.toList));
   const subjects = delayed.due(clock.earliest(queue.now()), Math.min(wanted, MAX_MOVED));
   if (subjects.length === 0) return false;
-  const found = await allEnded(subjects.map((one) => getMessage(api, names.jobs, { last_by_subj: one })));
+  const found = await readJobs(queue, api, subjects);
   // Another worker has moved the missing ones.
   const tracked = found.filter((one) => one !== undefined).filter((one) => needsRecord(queue, one));
   const waking = records.wake(api, tracked);
@@ -50,6 +52,27 @@ export async function moveDueJobs(
     }),
   );
   return true;
+}
+
+/**
+ * Reads more jobs at a time while they are small. If large ones follow, the server may cut the connection.
+ * The next connection then begins with few again.
+ */
+async function readJobs(
+  { names, delayed }: NatsQueueState,
+  api: JetStreamApi,
+  subjects: readonly string[],
+): Promise<(StoredMessage | undefined)[]> {
+  const found: (StoredMessage | undefined)[] = [];
+  while (found.length < subjects.length) {
+    const end = found.length + (delayed.areSmall ? MAX_MOVED : MAX_READS);
+    const some = await api.newest(names.jobs, subjects.slice(found.length, end));
+    // Only a backlog says something about the next jobs.
+    delayed.areSmall =
+      some.length >= MAX_READS && some.every((one) => (one?.data.length ?? 0) <= SMALL_BYTES);
+    found.push(...some);
+  }
+  return found;
 }
 
 /** A worker without permission for the state runs a job whose record only served its id during the delay. */

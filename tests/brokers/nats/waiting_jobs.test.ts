@@ -71,6 +71,23 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
     expect(ran.sort((a, b) => a - b)).toEqual([...Array(1_500).keys()]);
   });
 
+  test("a worker runs large due jobs that follow many small ones", async () => {
+    const { ran, work, jobs, untilReady } = await setUp({ concurrency: 4 });
+    await fill(jobs, work, 50, (n) => ({ body: n, delay: 1 }));
+    const large = "x".repeat(900_000);
+    for (let n = 0; n < sized(8, 80); n += 1) await jobs.enqueue(work, large, { delay: 1 });
+    const count = 50 + sized(8, 80);
+    await untilReady(count);
+    const worker = meteredApp(nats, [work], { log() {} }).jobs;
+    await worker.start();
+    await eventually(
+      () => jobs.counts(work),
+      ({ ready, running }) => ready + running === 0,
+    );
+    await worker.close();
+    expect(ran).toHaveLength(count);
+  });
+
   test("a cron's cost does not grow with the keys that wait", async () => {
     const bytes = [];
     for (const keys of sized([150, 600], [1_000, 10_000])) {
