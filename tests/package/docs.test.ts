@@ -38,7 +38,9 @@ const POSTGRES_PAGES = ["docs/brokers/postgres.md", "docs/recipes/database.md"];
 const pages = allPages.map((page) => ({
   ...page,
   blocks: page.blocks.filter(
-    ({ section }) => page.path !== FRAMEWORKS_PAGE || !RELEASE_FRAMEWORKS.includes(section),
+    ({ section }) =>
+      !(page.path === FRAMEWORKS_PAGE && RELEASE_FRAMEWORKS.includes(section)) &&
+      !(page.path === "docs/guides/cloudflare-frameworks.md" && section !== ""),
   ),
 }));
 
