@@ -16,6 +16,8 @@ const FLAGS = "--ignore-scripts --prefer-offline --no-audit --no-fund";
 export const SLOW_MS = 600_000;
 
 const QUIET = {
+  ASTRO_DISABLE_UPDATE_CHECK: "true",
+  ASTRO_TELEMETRY_DISABLED: "1",
   NEXT_TELEMETRY_DISABLED: "1",
   NUXT_TELEMETRY_DISABLED: "1",
   WRANGLER_SEND_METRICS: "false",
