@@ -33,7 +33,7 @@ export async function moveDueJobs(
   api: JetStreamApi,
   wanted: number,
 ): Promise<boolean> {
-  const { names, delayed, clock } = queue;
+  const { delayed, clock } = queue;
   await queue.readClock(api.session, api.verb, api.timeoutMs);
   if (delayed.size > 2 * queue.subjectCount + MAX_STALE) delayed.clear();
   if (delayed.needsListing(clock.earliest(queue.now())))
