@@ -3,6 +3,7 @@
 import { afterAll, afterEach, expect, setSystemTime, test } from "bun:test";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { eventually } from "../support/eventually.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";
 
@@ -29,11 +30,13 @@ function appOn(broker, more = {}) {
   const queues = [1, 2, 3].map(() => queue(`q${++names}`).handle(() => {}));
   const jobs = createJobs({ queues, broker, log() {}, ...more });
   const dashboard = jobs.dashboard({ authorize: () => true });
-  async function lastDrain() {
+  async function reports() {
     const reply = await (await dashboard(new Request("http://localhost/v1/queues"))).json();
-    return reply.queues.find((one) => one.queue === queues[2].name).lastDrain;
+    return queues.map(({ name }) => reply.queues.find((one) => one.queue === name));
   }
-  return { jobs, mails: queues[2], lastDrain, [Symbol.asyncDispose]: () => jobs.close() };
+  const lastDrain = async () => (await reports())[2].lastDrain;
+  const causes = async () => (await reports()).map(({ diagnosis }) => diagnosis?.cause);
+  return { jobs, queues, mails: queues[2], lastDrain, causes, [Symbol.asyncDispose]: () => jobs.close() };
 }
 
 test.each(Object.keys(BROKERS))("idle crons on %s write once in five minutes", async (kind) => {
@@ -65,4 +68,34 @@ test.each([
   await app.jobs.drain();
   await app.jobs.enqueue(app.mails, 1);
   expect([(await app.jobs.drain()).acked, await app.lastDrain()]).toEqual([1, undefined]);
+});
+
+async function failAMinuteAgo(jobs, more = {}) {
+  setSystemTime(Date.now() - 60_000);
+  await expect(jobs.drain({ budget: { maxRequests: 30, requestsPerJob: 40 }, ...more })).rejects.toThrow();
+  setSystemTime();
+}
+
+test.each(["redis", "nats"])("a worker on %s ends the alarm of the cron that it replaces", async (kind) => {
+  await using app = appOn(BROKERS[kind]);
+  await app.jobs.enqueue(app.mails, 1);
+  await failAMinuteAgo(app.jobs);
+  expect(await app.causes()).toEqual(Array(3).fill("drain-failed"));
+  const worker = await app.jobs.start();
+  await eventually(
+    () => app.jobs.counts(app.mails),
+    ({ ready, running }) => ready + running === 0,
+  );
+  await worker.stop();
+  expect(await app.causes()).toEqual([undefined, undefined, undefined]);
+});
+
+test.each(["redis", "nats"])("one cron on %s does not hide that another fails", async (kind) => {
+  await using app = appOn(BROKERS[kind]);
+  const { jobs, queues, mails } = app;
+  await jobs.enqueue(mails, 1);
+  await failAMinuteAgo(jobs, { queues: [mails.name] });
+  await jobs.enqueue(queues[0], 1);
+  await jobs.drain({ queues: [queues[0].name] });
+  expect(await app.causes()).toEqual([undefined, undefined, "drain-failed"]);
 });

@@ -40,6 +40,8 @@ export interface QueueFacts extends QueueReading {
   /** Why the worker beside the app has ended. */
   readonly workerError: string | undefined;
   readonly lastDrain: LastDrain | undefined;
+  /** The latest `lastAt` of all queues of that drain. */
+  readonly anyLastAt: number;
 }
 
 /** A failing cron renews its note within this time, in milliseconds. */
@@ -47,6 +49,7 @@ const FAILING_MS: number = 3 * NOTE_EVERY_MS;
 
 const START_ONE =
   "Start a worker, or check that the cron runs and drains this queue. If it throws, its log has the error";
+const ADD_HANDLER = "Start the worker that has one. If there is none, add a handler or clear the queue";
 const ON_WORKERS =
   'On Cloudflare\'s paid plan, pass plan: "paid" to createJobs. On its free plan, bind EDDY_DRAINS';
 const BUDGET_FIXES: Readonly<Partial<Record<DrainEnd, string>>> = {
@@ -71,7 +74,7 @@ export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undef
 }
 
 function faultOf(
-  { refusal, workerError, lastDrain, concurrency }: QueueFacts,
+  { refusal, workerError, lastDrain, concurrency, lastAt = 0, anyLastAt }: QueueFacts,
   undrainedMs: number | undefined,
   now: number,
 ): QueueDiagnosis | undefined {
@@ -87,8 +90,9 @@ function faultOf(
       fix: "Remove that cause if it remains, and restart the process",
     };
   }
-  if (lastDrain?.error === undefined || (now - lastDrain.at > FAILING_MS && undrainedMs === undefined))
-    return undefined;
+  // A later job ends the alarm. While no work is late, so do time and the jobs of the drain's other queues.
+  const countsFrom = undrainedMs === undefined ? Math.max(anyLastAt, now - FAILING_MS) : lastAt;
+  if (lastDrain?.error === undefined || lastDrain.at < countsFrom) return undefined;
   const fix = "Remove that cause, and check that the cron runs";
   return { cause: "drain-failed", message: lastDrainWords(lastDrain, now), fix };
 }
@@ -117,7 +121,7 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
   const limit = !isUndrained || report?.stopped === "limits" ? limitOf(sizes, concurrency) : undefined;
   if (limit !== undefined) return ["limits", ...limit];
   if (concurrency === 0 && (isUndrained || (lastAt === undefined && held === 0)))
-    return ["no-handler", "This worker has no handler for the queue", "Add one, or clear the queue"];
+    return ["no-handler", "This app has no handler for the queue", ADD_HANDLER];
   if (isUndrained || held === 0) return ["not-drained", drained, START_ONE];
   const limits = rules === undefined ? "" : " and its limits";
   return ["behind", "The workers are busy", `Add workers, or raise the handler's concurrency${limits}`];

@@ -40,7 +40,8 @@ export async function diagnoseQueues(
   const isRecorded = definition?.history !== false;
   const drains = isRecorded ? knownDrains(readings, [...slots.keys()]) : [];
   const conditions = [...readings].map(([name, reading]): [string, QueueCondition] => {
-    const last = drains.findLast(({ queues }) => queues?.includes(name) ?? true);
+    const last = lastOf(drains, name);
+    const lastAts = (last?.queues ?? [...readings.keys()]).map((one) => readings.get(one)?.lastAt ?? 0);
     const lastDrain = last && { at: last.at, report: last.report, error: last.error };
     const facts = {
       ...reading,
@@ -50,6 +51,7 @@ export async function diagnoseQueues(
       refusal: refused.get(name),
       workerError,
       lastDrain,
+      anyLastAt: Math.max(0, ...lastAts),
     };
     const diagnosis = diagnose(facts, platform.wallNow());
     return [name, { ...(diagnosis && { diagnosis }), ...(lastDrain && { lastDrain }) }];
@@ -57,18 +59,28 @@ export async function diagnoseQueues(
   return new Map(conditions);
 }
 
+function lastOf(drains: readonly DrainNote[], name: string): DrainNote | undefined {
+  return drains.findLast(({ queues }) => queues?.includes(name) ?? true);
+}
+
 /**
  * Returns the drains of all histories and notes, oldest first. A history has only the queues that a drain
- * reached, so a drain of one of the app's queues counts for all of them.
+ * reached, so the drain also counts for the app's queues that have the same last note, or likewise none.
  */
 function knownDrains(readings: ReadonlyMap<string, QueueReading>, declared: readonly string[]): DrainNote[] {
   const parts = [...readings].flatMap(([name, { stored }]) =>
     (stored ? drainsOf(stored) : []).map((drain) => ({ ...drain, name })),
   );
+  const notes = [...readings.values()].flatMap(({ drainNote }) => fromNote(drainNote) ?? []).sort(byTime);
+  const noteOf = new Map(declared.map((name) => [name, lastOf(notes, name)]));
   const ofHistories = joinDrains(parts).map((drain) => {
     const reached = parts.filter(({ id }) => id === drain.id).map(({ name }) => name);
-    return { ...drain, queues: reached.some((name) => declared.includes(name)) ? declared : reached };
+    const shared = new Set(reached.filter((name) => noteOf.has(name)).map((name) => noteOf.get(name)));
+    return { ...drain, queues: [...reached, ...declared.filter((name) => shared.has(noteOf.get(name)))] };
   });
-  const notes = [...readings.values()].flatMap(({ drainNote }) => fromNote(drainNote) ?? []);
-  return [...ofHistories, ...notes].sort((a, b) => a.at - b.at);
+  return [...ofHistories, ...notes].sort(byTime);
+}
+
+function byTime(a: LastDrain, b: LastDrain): number {
+  return a.at - b.at;
 }

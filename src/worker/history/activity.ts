@@ -129,5 +129,6 @@ export function undrainedFor(
   const hasJob = oldestAt !== undefined && (ready !== waiting || held > 0);
   const jobMs = hasJob ? (overdue.jobOverdueMs ?? wallNow - oldestAt) : 0;
   const ms = Math.round(Math.min(Math.max(jobMs, overdue.recordOverdueMs ?? 0), wallNow - lastAt));
-  return !paused && ms >= LATE_MS + (rules?.rate?.perMs ?? 0) ? ms : undefined;
+  const isRateFree = wallNow - lastAt >= LATE_MS + (rules?.rate?.perMs ?? 0);
+  return !paused && isRateFree && ms >= LATE_MS ? ms : undefined;
 }

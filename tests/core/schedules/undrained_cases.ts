@@ -1,7 +1,7 @@
 /** The warning that nothing drains a queue, for work with a due time. */
 import { same } from "../../../adapters/conformance/assert.ts";
 import { job } from "../../../adapters/conformance/steps.ts";
-import { checkBacklog } from "../../../src/producer/doctor/backlog.ts";
+import { checkBacklogs, readBacklog } from "../../../src/producer/doctor/backlog.ts";
 import { every } from "../../../src/schedules/mod.ts";
 import { activityOf, readQueue } from "../../../src/worker/history/activity.ts";
 import { HOUR, MINUTE, type ScheduleCase, type Station } from "./station.ts";
@@ -19,7 +19,11 @@ export const undrainedCases: readonly ScheduleCase[] = [
       await opened.enqueue("one", [job("later", { delayMs: HOUR })]);
       await station.pass(HOUR + MINUTE);
       const now = (await opened.sizes!()).oldestAt! + HOUR + MINUTE;
-      const doctorWarns = async (at: number) => "fix" in (await checkBacklog(opened, false, at));
+      const doctorWarns = async (at: number) => {
+        const app = { broker: station.broker, platform: { ...station.platform, wallNow: () => at } };
+        const findings = await checkBacklogs(app, new Map([[opened.name, await readBacklog(app, opened)]]));
+        return findings.some((one) => "fix" in one);
+      };
       same([await undrainedMinutes(station, now), await doctorWarns(now)], [undefined, false], "at first");
       await station.pass(10.1 * MINUTE);
       const later = now + 10.1 * MINUTE;

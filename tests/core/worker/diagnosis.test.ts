@@ -10,7 +10,7 @@ const mails = queue<number>("mails");
 
 /** A job takes as many milliseconds as its body says. */
 async function app(times: readonly number[], options = {}, delay = 0) {
-  const { broker, platform, producer } = new ObservedMemory();
+  const { broker, engine, platform, producer } = new ObservedMemory();
   const warnings: unknown[] = [];
   const handler = ({ body }) => new Promise<void>((end) => void (body >= 0 && platform.setTimer(body, end)));
   const definition = createJobs({
@@ -21,16 +21,21 @@ async function app(times: readonly number[], options = {}, delay = 0) {
     mails,
     times.map((body, n) => ({ body, id: `job-${n}`, delay })),
   );
-  const api = createApp({ definition, broker, platform, requireToken: false });
+  async function diagnosisIn(definition, broker) {
+    const api = createApp({ definition, broker, platform, requireToken: false });
+    const response = await platform.run(Promise.resolve(api.request("http://localhost/v1/queues")));
+    return (await response.json()).queues.find((one) => one.queue === "mails").diagnosis;
+  }
   return {
     warnings,
     pass: (minutes: number) => platform.pass(minutes * MINUTE),
     start: () => platform.run(startWorker(definition, { broker, platform })),
     drain: (budget) => platform.run(drain(definition, { broker, platform, budget })),
-    async diagnosis() {
-      const response = await platform.run(Promise.resolve(api.request("http://localhost/v1/queues")));
-      return (await response.json()).queues[0].diagnosis;
-    },
+    add: () => producer.enqueue(mails, 10),
+    diagnosis: () => diagnosisIn(definition, broker),
+    /** Returns the diagnosis of another app on the same broker. */
+    diagnosisElsewhere: () =>
+      diagnosisIn(createJobs({ queues: [queue("other").handle(() => {})] }).worker(), engine),
   };
 }
 
@@ -83,4 +88,21 @@ test.each([
   expect(await diagnosis()).toMatchObject({ cause, fix: expect.stringContaining(fix) });
   await pass(20);
   expect((await diagnosis()).cause).toBe("not-drained");
+});
+
+test("a rate is not blamed if no job has started for a whole period", async () => {
+  const { drain, pass, add, diagnosis } = await app([10], { limits: { rate: { jobs: 100, per: "1d" } } });
+  await drain({});
+  await pass(25 * 60).then(add);
+  await pass(6);
+  expect((await diagnosis()).cause).toBe("not-drained");
+});
+
+test("an app without the handler first advises to start the worker that has it", async () => {
+  const { pass, diagnosisElsewhere } = await app([10]);
+  await pass(6);
+  expect(await diagnosisElsewhere()).toMatchObject({
+    cause: "no-handler",
+    fix: expect.stringMatching(/^Start the worker/),
+  });
 });
