@@ -35,7 +35,7 @@ const BROKERS = {
 /** Each starts the app, and returns its host and port, the process that runs jobs, and the command for its cron. */
 const HOSTS = {
   async Bun(start: (line: string) => RunningCommand) {
-    const [serve, work] = linesWith("bun run worker");
+    const [serve, work] = linesWith("bun --bun run worker");
     const server = start(serve.replace("8787", "0"));
     const runner = start(work);
     await runner.outputs(/Ready/);

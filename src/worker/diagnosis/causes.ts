@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { QueueSizes } from "../../broker.ts";
+import type { QueueRules, QueueSizes } from "../../broker.ts";
 import type { DrainEnd } from "../../job/running/job_budget.ts";
 import { counted } from "../../util/counted.ts";
-import { timeSpan } from "../../util/duration_text.ts";
+import { exactDuration, timeSpan } from "../../util/duration_text.ts";
 import { type LastDrain, NOTE_EVERY_MS } from "../drain/last_drain.ts";
 import { lastDrainWords } from "../drain/report_words.ts";
 import { LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";
@@ -51,7 +51,8 @@ const START_ONE =
   "Start a worker, or check that the cron runs and drains this queue. If it throws, its log has the error";
 const ADD_HANDLER = "Start the worker that has one. If there is none, add a handler or clear the queue";
 const ON_WORKERS =
-  'On Cloudflare\'s paid plan, pass plan: "paid" to createJobs. On its free plan, bind EDDY_DRAINS';
+  'On Cloudflare\'s paid plan, pass plan: "paid" to createJobs. On its free plan, export a class that extends ' +
+  "jobs.QueueObject, and add it to wrangler's durable_objects as EDDY_DRAINS and to its migrations";
 const BUDGET_FIXES: Readonly<Partial<Record<DrainEnd, string>>> = {
   requests: `If you have set budget.maxRequests, raise it. ${ON_WORKERS}`,
   jobs: `If you have set budget.maxJobs, raise it. ${ON_WORKERS}`,
@@ -66,7 +67,7 @@ export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undef
   if (fault !== undefined || sizes === null) return fault;
   const lateMs = sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt);
   if (lateMs < LATE_MS && undrainedMs === undefined) return undefined;
-  const work = sizes.ready === 0 ? "A schedule is due" : `${counted(sizes.ready, "job")} waiting`;
+  const work = sizes.ready === 0 ? "A schedule is due" : `${counted(sizes.ready, "job")} ready`;
   const delay =
     undrainedMs === undefined ? `${timeSpan(lateMs)} behind` : `not drained for ${timeSpan(undrainedMs)}`;
   const [cause, why, fix] = whyLate(facts, sizes, undrainedMs !== undefined, now);
@@ -104,7 +105,7 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
   const { held, paused, rules } = sizes;
   if (paused) return ["paused", "The queue is paused", `Resume it, for example with \`eddy resume ${name}\``];
 
-  const drained = lastDrain ? lastDrainWords(lastDrain, now) : "No drain has been recorded";
+  const drained = lastDrain ? lastDrainWords(lastDrain, now) : "No drain has been recorded for this queue";
   const report = lastDrain && now - lastDrain.at < LATE_MS + NOTE_EVERY_MS ? lastDrain.report : undefined;
   const isStuck = held > 0 && !isUndrained && lastEndAt !== undefined && now - lastEndAt >= LATE_MS;
   if (isStuck || (report?.stopped === "time" && report.abandoned > 0)) {
@@ -139,6 +140,10 @@ function limitOf(
   if (held >= (rules.running ?? Infinity))
     return [`The queue's limit of ${counted(held, "running job")} is reached`, "Raise limits.running"];
   if (rules.rate !== undefined && held < (concurrency || 1))
-    return ["The queue's rate keeps them back", "Raise limits.rate"];
+    return ["The queue's rate keeps them back", `Raise limits.rate, which is ${rateWords(rules.rate)}`];
   return undefined;
+}
+
+function rateWords({ jobs, perMs }: NonNullable<QueueRules["rate"]>): string {
+  return `{ jobs: ${jobs}, per: "${exactDuration(perMs)}" }`;
 }

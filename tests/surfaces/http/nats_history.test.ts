@@ -57,7 +57,7 @@ function scene() {
 }
 
 function stopped(work: string) {
-  const page = expect.stringMatching(new RegExp(`^${work}( waiting)?, not drained for `));
+  const page = expect.stringMatching(new RegExp(`^${work}( ready)?, not drained for `));
   return { page, top: "not drained", minutes: expect.closeTo(7, -1) };
 }
 

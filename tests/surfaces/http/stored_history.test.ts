@@ -65,7 +65,7 @@ test("a waiting queue has a warning until something drains it", async () => {
   expect(await undrainedMs(world)).toBeUndefined();
   await world.platform.pass(2 * MINUTE);
   const board = boardOf((await world.poll(definition)).queues, [], undefined, world.platform.wallNow());
-  expect(board.queues[0]?.diagnosis?.message).toMatch(/^9 jobs waiting, not drained for 6 min/);
+  expect(board.queues[0]?.diagnosis?.message).toMatch(/^9 jobs ready, not drained for 6 min/);
   expect(await top(world)).toContain("not drained for 6m");
   expect((await world.get(definition, "/metrics")).text).toContain('undrained_seconds{queue="work"} 360.');
   await world.drain(definition, { maxJobs: 1 });

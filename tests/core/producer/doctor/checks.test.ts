@@ -223,7 +223,7 @@ test("says why old jobs wait", async () => {
   expectProblems(await examine(broker, { definition }));
   expectProblems(
     await examine(broker, { definition, platform: { ...platform, wallNow: () => Date.now() + 3_600_000 } }),
-    /Queue idle: 2 jobs waiting, 1 h behind.*Start a worker/,
+    /Queue idle: 2 jobs ready, 1 h behind.*Start a worker/,
     /eddy resume paused/,
     /Queue busy.*Add workers/,
     /Queue renamed.*no handler/,

@@ -23,10 +23,7 @@ export function DrainsPage({ board }: { readonly board: Board }): JSX.Element {
       </p>
       <LastDrainLine drain={lastDrain} />
       {notKeptBy !== undefined ? (
-        <p class="empty">
-          The {notKeptBy} broker keeps no history. Earlier drains only appear here if this process has run
-          them through its HTTP API.
-        </p>
+        <p class="empty">The {notKeptBy} broker keeps no history of earlier drains.</p>
       ) : (
         drains.length === 0 && <p class="empty">No drain with jobs has been recorded yet.</p>
       )}

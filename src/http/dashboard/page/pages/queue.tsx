@@ -197,6 +197,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
       <p class="facts">
         {oldestMs !== undefined && `The next job has waited for ${duration(oldestMs)}. `}
         {sizes?.waiting !== undefined &&
+          (diagnosis?.cause ?? "limits") === "limits" &&
           `${waiting(sizes.waiting, "ready job")} for another job of the same key. `}
         {sizes?.rules !== undefined && `Limits: ${rulesText(sizes.rules)}.`}
       </p>
