@@ -69,6 +69,14 @@ export interface StepRecord {
   readonly failure?: ChildFailure | undefined;
 }
 
+/** Part of the last failure, because an earlier release on NATS gives a job with any new field a record. */
+interface Tries {
+  /** When the first attempt began, in Unix milliseconds. Set when it has failed, until the job is dead. */
+  readonly triedSince?: number | undefined;
+  /** The milliseconds from then to the end of the last attempt, if a dead letter has used up its attempts. */
+  readonly triedMs?: number | undefined;
+}
+
 export interface Saved extends SavedRun {
   /** Grows with each change. */
   readonly version?: number;
@@ -88,13 +96,9 @@ export interface Saved extends SavedRun {
   readonly output?: OutputEdit | undefined;
   readonly notes?: readonly JobNote[];
   /** Why the last attempt failed. */
-  readonly failure?: JobFailure;
+  readonly failure?: JobFailure & Tries;
   /** Why earlier attempts failed, oldest first. */
   readonly failures?: readonly JobFailure[];
-  /** When the first attempt began, in Unix milliseconds. Set when it has failed, until the job is dead. */
-  readonly triedSince?: number | undefined;
-  /** The milliseconds from then to the end of the last attempt, if a dead letter has used up its attempts. */
-  readonly triedMs?: number | undefined;
   /** True if the job was a dead letter. It was put back to run, so it does not expire any more. */
   readonly wasDead?: boolean;
   /** How many signals the plain child of a run had when it became a dead letter. */
@@ -161,9 +165,13 @@ export function attemptOf({ attempt, saved }: Delivery): number {
   return Math.max(1, attempt - (readSaved(saved).freeAttempts ?? 0));
 }
 
+export function withoutTries({ triedSince: _, triedMs: __, ...failure }: JobFailure & Tries): JobFailure {
+  return failure;
+}
+
 /** Returns for how long a dead letter was tried, if that is known. A redriven job keeps the saved field. */
-export function triedOf({ state, saved }: PeekedJob): Pick<Saved, "triedMs"> {
-  const { triedMs } = state === "dead" ? readSaved(saved) : {};
+export function triedOf({ state, saved }: PeekedJob): Pick<Tries, "triedMs"> {
+  const triedMs = state === "dead" ? readSaved(saved).failure?.triedMs : undefined;
   return triedMs === undefined ? {} : { triedMs };
 }
 

@@ -26,7 +26,7 @@ import { type GroupTies, shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { tagsOf } from "../job/list/entries.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
-import { hasJobSteps, type JobNote, readSaved, sendersHeaders, triedOf } from "../job/saved.ts";
+import { hasJobSteps, type JobNote, readSaved, sendersHeaders, triedOf, withoutTries } from "../job/saved.ts";
 import type { JournalEntry } from "../job/saved_run.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { encodeSignal, type Signalled, unknownReceiver } from "../job/waits/signal.ts";
@@ -323,7 +323,7 @@ export function detailsOf(queue: string, job: PeekedJob, use: ValueUse = "shown"
   const { steps = {}, notes = [], progress, failures: earlier = [] } = fields;
   const run = runOf(job, fields);
   // A run keeps only the failure that has ended it.
-  const failure = run && fields.status !== "failed" ? undefined : fields.failure;
+  const failure = run && fields.status !== "failed" ? undefined : fields.failure && withoutTries(fields.failure);
   // The engine knows why a job is dead, even where nothing could be saved.
   const known =
     failure ??

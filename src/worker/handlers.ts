@@ -392,7 +392,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
           },
         );
     }
-    const { triedMs } = verdict.kind === "dead" ? readSaved(verdict.saved) : {};
+    const triedMs = verdict.kind === "dead" ? readSaved(verdict.saved).failure?.triedMs : undefined;
     if (triedMs !== undefined) event.triedMs = triedMs;
     if (verdict.kind === "retry") event.retryInMs = verdict.delayMs;
     this.#deps.events.emit(event);

@@ -173,7 +173,7 @@ describe("an envelope of NATS", () => {
         text,
         (headers, any) => {
           const error = any.toWellFormed();
-          const list = [...ownHeaders(headers), [HEADER.error, asciiJson(error)] as const];
+          const list = [...ownHeaders({ headers }), [HEADER.error, asciiJson(error)] as const];
           const block = String(toNats(list));
           expect(block.split("\r\n")).toHaveLength(list.length + 3);
           const envelope = read(block);

@@ -33,8 +33,6 @@ const PLAIN_FIELDS: ReadonlySet<string> = new Set<keyof Saved>([
   "version",
   "failure",
   "failures",
-  "triedSince",
-  "triedMs",
   "wasDead",
   "freeAttempts",
   "overranAfterMs",

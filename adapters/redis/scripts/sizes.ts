@@ -12,9 +12,10 @@ import { script } from "./script.ts";
 export const SIZES = script(
   [],
   lua`
-local BATCH = PREFIX .. 'batch'
-local exists, has_rare =
-  existing({ready(1), DELAYED, LEASES, DEAD}, {ready(0), ready(2), RETURNED, INBOX, BATCH, SOURCE})
+local BATCH, NOTE = PREFIX .. 'batch', PREFIX .. 'drain'
+local is_overview, common = arg() == '1', {ready(1), DELAYED, LEASES, DEAD}
+if is_overview then common[#common + 1] = NOTE end
+local exists, has_rare = existing(common, {ready(0), ready(2), RETURNED, INBOX, BATCH, SOURCE})
 local function count(command, key, ...) return (has_rare or exists[key]) and call(command, key, ...) or 0 end
 local function first_of(key, min, max) return call('ZRANGEBYSCORE', key, min, max, 'LIMIT', 0, 1)[1] end
 
@@ -36,9 +37,8 @@ local oldest = string.match(first or '', '^%d+|(%d+)|') or ''
 local held = (exists[LEASES] and count_held() or 0) + math.floor(count('LLEN', BATCH) / 2)
 local delayed, dead = count('ZCARD', DELAYED) - due, count('HLEN', DEAD)
 local pause_ms = state.paused == '1' and -1 or state.paused and tonumber(state.paused) - now() or 0
-local is_overview = arg() == '1'
 local history = is_overview and call('LRANGE', PREFIX .. 'history', 0, -1) or {}
-local drain_note = is_overview and call('GET', PREFIX .. 'drain') or ''
+local drain_note = exists[NOTE] and call('GET', NOTE) or ''
 local function overdue(time) return time and tonumber(time) <= now() and whole(now() - tonumber(time)) or '' end
 return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest, drain_note,
   overdue(job_due), overdue(string.match(state.records or '', '^%d+')), history}

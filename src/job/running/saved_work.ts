@@ -289,13 +289,14 @@ export class SavedWork implements Work {
     const cut = stack === undefined ? failure : { ...failure, stack: stack.slice(0, MAX_STACK_LENGTH) };
     const { failure: last, failures = [] } = this.#saved;
     if (last === undefined) return this.#add({ failure: cut });
-    const { attempt, at, message } = last;
+    const { attempt, at, message, triedSince } = last;
     const earlier = [...failures, { attempt, at, message: message.slice(0, MAX_EARLIER_LENGTH) }];
-    this.#add({ failure: cut, failures: earlier.slice(-MAX_EARLIER_FAILURES) });
+    this.#add({ failure: { ...cut, triedSince }, failures: earlier.slice(-MAX_EARLIER_FAILURES) });
   }
 
   setTriedSince(triedSince: number): void {
-    this.#add({ triedSince });
+    const { failure } = this.#saved;
+    if (failure !== undefined) this.#add({ failure: { ...failure, triedSince } });
   }
 
   /**
@@ -304,10 +305,11 @@ export class SavedWork implements Work {
    * @param at when its last attempt ended. Undefined if it had attempts left, or that one had no verdict.
    */
   endTries(at: number | undefined): void {
-    const { triedSince: since, triedMs: earlierMs } = this.#saved;
-    if (since === undefined && earlierMs === undefined) return;
+    const { failure } = this.#saved;
+    const since = failure?.triedSince;
+    if (!failure || (since ?? failure.triedMs) === undefined) return;
     const triedMs = since === undefined || at === undefined ? undefined : Math.max(0, Math.round(at - since));
-    this.#add({ triedSince: undefined, triedMs });
+    this.#add({ failure: { ...failure, triedSince: undefined, triedMs } });
   }
 
   /** Call when the run has a verdict, and so was not killed. */

@@ -1,7 +1,6 @@
 // needs: redis, nats
 /** A dead letter says for how long it was tried. The handlers move the app's clock, so the spans are known. */
 import { afterAll, beforeEach, describe, expect, spyOn, test } from "bun:test";
-import { isPlainText } from "../../../adapters/nats/tracking/holding.ts";
 import { queue } from "../../../runtimes/app/mod.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
@@ -76,6 +75,7 @@ describe.each([
   test("the span covers more attempts than a job keeps failures, and retries that a handler asks for", async () => {
     const { jobs, mails, dies } = app(14, (job) => {
       if (job.attempt > 1) aheadMs += MINUTE;
+      if (job.attempt === 1) throw new Error("503");
       job.retry({ delay: 0 });
     });
     await jobs.enqueue(mails, 1);
@@ -95,8 +95,4 @@ describe.each([
     const { line, job } = await dies();
     expect([line.tried, line.fix, job.triedMs]).toEqual([undefined, undefined, undefined]);
   });
-});
-
-test("the span gives a job no record on NATS", () => {
-  expect(isPlainText('{"version":1000001,"triedSince":1,"triedMs":1}')).toBe(true);
 });
