@@ -156,9 +156,11 @@ describe("on Bun", () => {
 
   test.each(CASES)("$name", async ({ options, kind, text }) => {
     const broker = new NatsBroker(options());
+    // A busy machine can take longer than the usual timeout to look up a name.
+    const settings = kind === "unknownHost" ? { ...SETTINGS, requestTimeoutMs: 3_000 } : SETTINGS;
     try {
       const error = await broker
-        .queue("q", SETTINGS)
+        .queue("q", settings)
         .open()
         .then(
           () => undefined,

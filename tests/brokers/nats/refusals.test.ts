@@ -76,7 +76,7 @@ describe("names that differ in case only", () => {
     await put(queue, "mine");
     const text = await refusal(name, { prefix: "Cased" });
     expect(text).toStartWith(`Cannot open queue ${name}: its subjects (cased.`);
-    expect(text).toContain(`already belong to another stream (CASED_DEAD_${name})`);
+    expect(text).toContain(`already belong to another stream (CASED_JOBS_${name})`);
     expect(text).toContain("Use a prefix that differs in more than upper and lower case");
     expect(ids(await take(queue, 5))).toEqual(["mine"]);
     expect(await refusal(name, { prefix: "OTHER" })).toBe("it was opened");

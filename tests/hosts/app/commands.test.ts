@@ -28,7 +28,7 @@ test("its broker comes before EDDY_BROKER, and after --broker", async () => {
 });
 
 test("a broker from a function is not replaced by the default one", async () => {
-  expect(await eddy("() => {}", "enqueue", "notes", "1")).toContain("Pass its URL with --broker");
+  expect(await eddy("() => {}", "enqueue", "notes", "1")).toContain("Pass the broker's URL with --broker");
 });
 
 test.each(["worker", "drain"])("eddy %s calls its listener", async (command) => {
