@@ -1,5 +1,6 @@
 /** The ids of jobs that have a record last longer than the server remembers them. */
 import { describe, expect, test } from "bun:test";
+import { headers } from "nats.ws";
 import { waitFor } from "../../../adapters/conformance/signal_steps.ts";
 import { ACK, DEAD, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
@@ -21,18 +22,20 @@ async function areDuplicates(queue: BrokerQueue, ...ids: string[]) {
   return (await queue.enqueue(crypto.randomUUID(), ids.map(own))).map(({ duplicate }) => duplicate);
 }
 
-/** Resolves when the server has forgotten all ids so far. */
-async function passWindow(queue: BrokerQueue) {
-  const probe = job(crypto.randomUUID(), { dedupe: true, delayMs: 600_000 });
-  await put(queue, probe);
-  await until("the window has passed", async () => {
-    const [again] = await queue.enqueue(crypto.randomUUID(), [probe]);
-    return !again?.duplicate;
-  });
-}
-
 describe.each(sized(["2.10"], ["2.9", "2.10", "newest"]))("ids on nats-server %s", (version) => {
   const nats = natsWorkers({ version });
+
+  /** Resolves when the server has forgotten all ids so far. The probe is no job, whose id could last longer. */
+  async function passWindow({ name }: BrokerQueue) {
+    const probe = headers();
+    probe.set("Nats-Msg-Id", crypto.randomUUID());
+    const isDuplicate = async () => {
+      const options = { headers: probe, timeout: 30_000 };
+      return (await nats.operator().nc.request(`eddy.jobs.${name}.state.clock`, "", options)).json().duplicate;
+    };
+    await isDuplicate();
+    await until("the window has passed", async () => !(await isDuplicate()));
+  }
 
   test("a waiting job keeps its id after the window, until it ends", async () => {
     const [producer, worker] = [await nats.open("window", SHORT), await nats.open("window", SHORT)];

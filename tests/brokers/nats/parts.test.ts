@@ -37,7 +37,7 @@ describe("headers", () => {
   test("of a job are read as they were written", () => {
     fc.assert(
       fc.property(fc.dictionary(name, value), (headers) => {
-        expect({ ...readEnvelope(sent(ownHeaders(headers))).headers }).toEqual({ ...headers });
+        expect({ ...readEnvelope(sent(ownHeaders({ headers }))).headers }).toEqual({ ...headers });
       }),
     );
   });
@@ -45,7 +45,7 @@ describe("headers", () => {
   test("have the size that is calculated", () => {
     fc.assert(
       fc.property(fc.dictionary(name, value), (headers) => {
-        const list = ownHeaders(headers);
+        const list = ownHeaders({ headers });
         expect(String(toNats(list)).length).toBe(list.length === 0 ? 0 : headerBytes(list));
       }),
     );
@@ -53,7 +53,7 @@ describe("headers", () => {
 
   test("of Eddy are distinguished from a job's with similar names", () => {
     const headers = { "eddy-id": "mine", "nats-msg-id": "too", constructor: "c" };
-    const envelope = readEnvelope(sent(ownHeaders(headers)));
+    const envelope = readEnvelope(sent(ownHeaders({ headers })));
     expect({ ...envelope.headers }).toEqual(headers);
     expect(envelope.id).toBeUndefined();
   });

@@ -81,7 +81,7 @@ test("a delayed job counts from its due time, and a claim shows that the queue i
   await take(await nats.open(opened.name), 1);
   await opened.clear!(["ready"]);
   await opened.enqueue("due-too", [job("c", { delayMs: 1 })]);
-  expect(await shown()).toEqual(FINE);
+  expect(await shown()).toEqual({ ...FINE, page: "1 job ready, 7 min behind. The workers are busy" });
 });
 
 test("an overdue schedule shows until a drain runs", async () => {
