@@ -323,7 +323,8 @@ export function detailsOf(queue: string, job: PeekedJob, use: ValueUse = "shown"
   const { steps = {}, notes = [], progress, failures: earlier = [] } = fields;
   const run = runOf(job, fields);
   // A run keeps only the failure that has ended it.
-  const failure = run && fields.status !== "failed" ? undefined : fields.failure && withoutTries(fields.failure);
+  const failure =
+    run && fields.status !== "failed" ? undefined : fields.failure && withoutTries(fields.failure);
   // The engine knows why a job is dead, even where nothing could be saved.
   const known =
     failure ??

@@ -31,7 +31,8 @@ describe.each(sized(["2.10"], ["2.9", "2.10", "newest"]))("ids on nats-server %s
     probe.set("Nats-Msg-Id", crypto.randomUUID());
     const isDuplicate = async () => {
       const options = { headers: probe, timeout: 30_000 };
-      return (await nats.operator().nc.request(`eddy.jobs.${name}.state.clock`, "", options)).json().duplicate;
+      return (await nats.operator().nc.request(`eddy.jobs.${name}.state.clock`, "", options)).json()
+        .duplicate;
     };
     await isDuplicate();
     await until("the window has passed", async () => !(await isDuplicate()));
