@@ -81,8 +81,8 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
     const worker = meteredApp(nats, [work], { log() {} }).jobs;
     await worker.start();
     await eventually(
-      () => jobs.counts(work),
-      ({ ready, running }) => ready + running === 0,
+      () => ran.length,
+      (length) => length >= count,
     );
     await worker.close();
     expect(ran).toHaveLength(count);
