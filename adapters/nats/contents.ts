@@ -12,7 +12,7 @@ import type { QueueNames } from "./names.ts";
 
 /** A stream with no more subjects is listed whole, in one request. */
 export const FEW_SUBJECTS = 64;
-/** With more subjects, sorting them all keeps the server busy. So only the jobs that are due soon are listed. */
+/** With more subjects, sorting them all keeps the server busy. So only jobs that are due soon are listed. */
 const SORTABLE_SUBJECTS = 5_000;
 /** Soon means within one or two of these, in milliseconds: about four minutes. A power of 4 saves filters. */
 const SOON_MS = 4 ** 9;

@@ -5,7 +5,7 @@
  * listed job that waits keeps out another, and only a listed job replaces one. A worker writes no note, because
  * its claim shows in the record. A producer that dies between its steps causes an extra job at most.
  *
- * A note drops dead letters. A redrive lists its job again before it makes the copy, and anyone may repeat both.
+ * A note drops dead letters. A redrive lists its job again before the copy, and anyone may repeat both.
  *
  * @module
  */

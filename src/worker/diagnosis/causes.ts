@@ -26,7 +26,7 @@ export const CAUSES = [
 
 export interface QueueDiagnosis {
   readonly cause: (typeof CAUSES)[number];
-  /** What is wrong, for people. */
+  /** The cause in sentences, for people. */
   readonly message: string;
   readonly fix: string;
 }
