@@ -246,7 +246,7 @@ export class Intake {
       await this.#deps.groups.send(api, message, { ...sender, id: name });
   }
 
-  /** Writes the record of a new job, or of the earlier one that has kept it out, whose producer may have died. */
+  /** Writes the record of a new job. For a duplicate, writes the first job's, in case its producer died. */
   async #track(api: JetStreamApi, { job, uid }: NamedJob, { subject, ack }: PlacedJob): Promise<void> {
     const { store, names } = this.#deps.queue;
     const earlier = ack.duplicate ? await getMessage(api, names.jobs, { seq: ack.sequence }) : undefined;

@@ -91,7 +91,8 @@ function faultOf(
       fix: "Remove that cause if it remains, and restart the process",
     };
   }
-  // A later job ends the alarm. While no work is late, so do time and the jobs of the drain's other queues.
+  // A later job of this queue ends the alarm. Unless work is late, the alarm also expires, and a later job of
+  // any of the drain's queues ends it.
   const countsFrom = undrainedMs === undefined ? Math.max(anyLastAt, now - FAILING_MS) : lastAt;
   if (lastDrain?.error === undefined || lastDrain.at < countsFrom) return undefined;
   const fix = "Remove that cause, and check that the cron runs";
