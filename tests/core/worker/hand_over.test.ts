@@ -145,8 +145,8 @@ describe.each(Object.entries(STORES))("%s", (_, connect) => {
     await app.jobs.enqueue(line, "while paused");
     await app.idle();
     expect(ran).toEqual([]);
-    await app.other.resumeQueue(line);
     await app.other.enqueue(line, "urgent", { priority: "high" });
+    await app.other.resumeQueue(line);
     const { id } = await app.jobs.enqueue(line, "last");
     expect(await app.jobs.result(line, id)).toBe(3);
     expect(ran).toEqual(["urgent", "while paused", "last"]);
