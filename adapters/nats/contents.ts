@@ -8,7 +8,7 @@ import { LEVELS, type PerLevel } from "../kit/levels.ts";
 import type { JetStreamApi } from "./api.ts";
 import type { DelayedJob, DelayedListing } from "./delayed/known_jobs.ts";
 import { parseLater, periodsBefore, periodTails, SHORT_TAILS } from "./delayed/subjects.ts";
-import type { QueueNames } from "./names.ts";
+import { lineTail, type QueueNames } from "./names.ts";
 
 /** A stream with no more subjects is listed whole, in one request. */
 export const FEW_SUBJECTS = 64;
@@ -21,6 +21,7 @@ const SOON_MS = 4 ** 9;
 interface ListedQueue {
   readonly names: QueueNames;
   readonly subjectCount: number;
+  readonly store: { readonly exists: boolean };
   describe(api: JetStreamApi, filter?: string): Promise<StreamInfo>;
   serverNow(api: JetStreamApi): Promise<number>;
 }
@@ -84,7 +85,11 @@ async function listSorted(
   api: JetStreamApi,
   most: number,
 ): Promise<{ subjects: string[]; listedUntil: PerLevel<number> }> {
-  const { names, subjectCount } = queue;
+  const { names, store } = queue;
+  let { subjectCount } = queue;
+  // Each key that waits has a subject too.
+  if (subjectCount > SORTABLE_SUBJECTS && store.exists && hasQuickFilters(api))
+    subjectCount -= await api.countSubjects(names.jobs, names.subject + lineTail());
   const isSortable = subjectCount <= SORTABLE_SUBJECTS || !hasQuickFilters(api);
   const until = isSortable ? Infinity : (Math.ceil((await queue.serverNow(api)) / SOON_MS) + 1) * SOON_MS;
   const listedUntil: PerLevel<number> = [until, until, until];
