@@ -197,14 +197,17 @@ export class Holding {
     return { result: hold.hasCommitted ? "done" : "lost", mustAck: isStale };
   }
 
-  /** True if this worker has stalled for a lease, so that the record's holder may be a later delivery. */
+  /**
+   * True if another delivery holds the record, and may be alive. That is so if this worker has stalled for a
+   * lease, or if the server has forgotten that delivery and counts this one as the first.
+   */
   #isOvertaken(message: PulledJob, record: JobRecord | undefined): boolean {
     const { holder, identity } = this.#holdOf(message);
     return (
       (record?.state === "held" || isStopping(record)) &&
       record?.holder !== holder &&
       isSameLocation(record?.message, identity.location) &&
-      this.#queue.now() >= message.sentAt + this.#queue.leaseMs
+      (message.info.delivered === 1 || this.#queue.now() >= message.sentAt + this.#queue.leaseMs)
     );
   }
 
