@@ -52,7 +52,8 @@ const START_ONE =
 const ADD_HANDLER = "Start the worker that has one. If there is none, add a handler or clear the queue";
 const ON_WORKERS =
   'On Cloudflare\'s paid plan, pass plan: "paid" to createJobs. On its free plan, export a class that extends ' +
-  "jobs.QueueObject, and add it to wrangler's durable_objects as EDDY_DRAINS and to its migrations";
+  "jobs.QueueObject. In wrangler's settings, bind it as EDDY_DRAINS, list it in a migration's " +
+  "new_sqlite_classes, and keep the cron";
 const BUDGET_FIXES: Readonly<Partial<Record<DrainEnd, string>>> = {
   requests: `If you have set budget.maxRequests, raise it. ${ON_WORKERS}`,
   jobs: `If you have set budget.maxJobs, raise it. ${ON_WORKERS}`,
