@@ -162,6 +162,7 @@ export function contextOf(
     maxJobBytes: queue.limits.maxJobBytes,
     log,
     failed: (error, site) => events.failed(error, site),
+    expired: (jobId) => events.emit({ type: "expired", queue: state.name, jobId }),
     deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),
     budget,
     pause: (forMs) => outsideHandlers(platform, () => runner().pause(forMs)),

@@ -212,8 +212,10 @@ export class Execution implements RunEngine {
     if (this.#journal.wakesOften && this.#context.budget === undefined) text.keepSmall();
     if (isNew) text.set({ run: platform.randomId() });
     if (isNew) this.#journal.add(beginning(this.#now, seedOf(queue.name, delivery), saved.inherits));
-    if (isNew && hasExpired(delivery, this.#now))
+    if (isNew && hasExpired(delivery, this.#now)) {
       this.#journal.add({ type: "halt", at: this.#now, ...RUN_EXPIRED });
+      this.#context.expired(delivery.id);
+    }
     const { body } = this.#journal;
     if (body !== undefined) this.#delivery = { ...delivery, body: decodeValue(body) as RawBody };
     this.#attempts = this.#newAttempts();

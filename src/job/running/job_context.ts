@@ -35,6 +35,8 @@ export interface JobContext<Job = never> {
   readonly log: LogSink | undefined;
   /** Reports an error to the app. Takes the job's stored id. */
   failed(error: unknown, site: ErrorSite): void;
+  /** Reports that a run has expired before it could begin. */
+  expired(id: string): void;
   /** Returns by when a job that starts now has to be done, in Unix milliseconds. */
   deadline(): number;
   /** Undefined in a long-lived worker. */

@@ -30,6 +30,16 @@ test("the report and the history count expired jobs, unless there are none", asy
   expect(await jobs.drain()).not.toHaveProperty("expired");
 });
 
+test("an expired run does not count as done, and keeps its record", async () => {
+  const orders = queue("orders").workflow((run) => run.step("ship", () => "shipped"));
+  const jobs = create({ queues: [orders], broker: redis.url, log() {} });
+  const { id } = await jobs.enqueue(orders, 1, { expires: 1 });
+  await jobs.enqueue(orders, 2);
+  await Bun.sleep(20);
+  expect(outcomesOf(await jobs.drain())).toEqual(["1 done", "1 expired"]);
+  await expect(jobs.result(orders, id)).rejects.toThrow("was cancelled");
+});
+
 test("the stored counts of earlier releases keep their meaning", () => {
   const counts = { jobs: 1, acked: 2, retried: 3, dead: 4, released: 5, cancelled: 6, lost: 7, abandoned: 8 };
   const ofRuns = { ...counts, failedSteps: 9, blocked: 10, notUndone: 11 };
