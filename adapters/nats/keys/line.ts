@@ -13,14 +13,17 @@ import { identifyStored, isSameLocation, locationOf } from "../identity.ts";
 import { keyOfLine, lineTail, type QueueNames } from "../names.ts";
 import { readyCopy } from "../parked.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import { guardsOthers } from "../skipped_jobs.ts";
 import type { StateEntry } from "../state/store.ts";
 import {
   arrived,
+  isPending,
   type JobRecord,
   type JobRecordReader,
   jobRecordKey,
   withMessage,
 } from "../tracking/record.ts";
+import { noteStopping } from "./stopping.ts";
 
 /** How many keys one repair looks at. */
 const SAMPLE = 8;
@@ -112,7 +115,13 @@ export async function leaveLine(
     const record = withMessage(known, identity);
     return record && { ...arrived(record, location), state: "ready", turn, isInTurn: true };
   };
-  await store.update(api, jobRecordKey(identity), left, entry ?? null);
+  const { value } = (await store.update(api, jobRecordKey(identity), left, entry ?? null)) ?? {};
+  // Whoever has cancelled the job meanwhile does not know the copy.
+  if (value?.state === "cancelled" && !value.wasHeld && !isPending(value)) {
+    if (await guardsOthers(api, queue.consumers.bySubject(copy.subject), location.sequence))
+      await noteStopping(queue, api, { ...value, message: location });
+    else await removeMessage(api, names.jobs, location.sequence);
+  }
   await removeMessage(api, names.jobs, stored.sequence);
 }
 
