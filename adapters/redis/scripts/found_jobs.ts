@@ -81,6 +81,7 @@ end
 
 -- Replaces a job's record. The job keeps its place.
 local function rewrite(job, record)
+  local let_go
   if job.lease then
     -- With a leading zero, the lease is not acked as a whole, so the ack sees the signal.
     must({'LSET', job.key, 0, '0' .. whole(tonumber(call('LINDEX', job.key, 0)))})
@@ -91,7 +92,8 @@ local function rewrite(job, record)
     -- The old record may be overwritten before its id lets go of it.
     local id = state.keys == '2' and marks(record)
     if id then
-      if_stopped({'LREM', id_key(state, id), 0, job.record})
+      let_go = {'LREM', id_key(state, id), 0, job.record}
+      if_stopped(let_go)
       save_notes()
     end
   end
@@ -99,7 +101,10 @@ local function rewrite(job, record)
     local name, key = job.field and 'HSET' or 'LSET', job.key == WAITING and LINES or job.key
     local at, line = job.field or job.index, job.line and job.line .. '\n' or ''
     must({name, key, at, line .. record, keeps_index = true})
-    on_undo({name, key, at, line .. job.record, keeps_index = true})
+    on_undo(function()
+      -- A full database refuses this too, and then the job keeps its new record.
+      if insist({name, key, at, line .. job.record, keeps_index = true}) and let_go then insist(let_go) end
+    end)
   else
     if_stopped({'ZREM', job.key, record})
     save_notes()
