@@ -193,7 +193,6 @@ describe("on Deno", () => {
         "--allow-env",
         "--allow-read",
         program,
-        // Deno's first TLS connection takes a while on a busy machine.
         JSON.stringify({
           cases: cases.map(({ options }) => options),
           settings: { ...SETTINGS, requestTimeoutMs: 3_000 },

@@ -27,6 +27,9 @@ for (const [socket, openWebSocket] of [
   ["the platform's", denoPlatform().openWebSocket],
   ["its own", (url: string) => new WebSocket(url)],
 ] as const) {
+  // Deno blocks while it loads its network code and certificates, which must not count towards a timeout.
+  for (const { url } of cases.filter(({ url }) => String(url).startsWith("wss:")))
+    await failure({ url, openWebSocket });
   const failures = await Promise.all(cases.map((options) => failure({ ...options, openWebSocket })));
   for (const one of failures) told.push({ socket, ...one });
 }
