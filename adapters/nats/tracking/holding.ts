@@ -199,15 +199,18 @@ export class Holding {
 
   /**
    * True if another delivery holds the record, and may be alive. That is so if this worker has stalled for a
-   * lease, or if the server has forgotten that delivery and counts this one as the first.
+   * lease, or if the server has forgotten that delivery. It then counts this one the same, or from 1 again.
    */
   #isOvertaken(message: PulledJob, record: JobRecord | undefined): boolean {
     const { holder, identity } = this.#holdOf(message);
+    const { info, envelope, sentAt } = message;
     return (
       (record?.state === "held" || isStopping(record)) &&
       record?.holder !== holder &&
       isSameLocation(record?.message, identity.location) &&
-      (message.info.delivered === 1 || this.#queue.now() >= message.sentAt + this.#queue.leaseMs)
+      (info.delivered === 1 ||
+        envelope.attemptsBefore + info.delivered === record?.attempt ||
+        this.#queue.now() >= sentAt + this.#queue.leaseMs)
     );
   }
 

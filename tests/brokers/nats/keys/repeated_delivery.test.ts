@@ -1,4 +1,4 @@
-/** If no pull can take a redelivery, nats-server 2.9 steps back, and delivers its newest job as new again. */
+/** A running job of a key stays with its worker when the server forgets that delivery, and repeats it. */
 import { expect, test } from "bun:test";
 import { queue } from "../../../../runtimes/app/mod.ts";
 import { natsForFile } from "../../../support/nats_fixture.ts";
@@ -7,7 +7,7 @@ import { appOn } from "./apps.ts";
 
 const nats = natsForFile(undefined, { version: "2.9" });
 
-test("a running job of a key stays with its worker when the server delivers it again", async () => {
+async function setUp() {
   const starts = [];
   const gate = Promise.withResolvers();
   const work = queue(nats.name()).handle(
@@ -17,25 +17,52 @@ test("a running job of a key stays with its worker when the server delivers it a
     { concurrency: 1, prefetch: 1, limits: { perKey: { running: 1 } } },
   );
   const [one, other] = [appOn(nats.connect(), work), appOn(nats.connect(), work)];
-  const [stream, consumer] = [`EDDY_JOBS_${work.name}`, "eddy_normal"];
-  const pull = (request) =>
-    nats.operator.nc.request(`$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumer}`, JSON.stringify(request), {
-      noMux: true,
-      timeout: 10_000,
-    });
+  const consumer = `EDDY_JOBS_${work.name}.eddy_normal`;
+  const once = { noMux: true, timeout: 10_000 };
+  let draining;
   await one.drain();
-  await one.enqueue(work, "of a crashed worker");
-  const { reply } = await pull({ batch: 1 });
-  await one.enqueue(work, "keyed", { key: "a" });
-  const draining = one.drain({ budget: { maxJobs: 1 } });
-  await until("the job runs", () => starts.length > 0);
+  return {
+    consumer,
+    enqueue: (body, options) => one.enqueue(work, body, options),
+    pull: (request = { batch: 1 }) =>
+      nats.operator.nc.request(`$JS.API.CONSUMER.MSG.NEXT.${consumer}`, JSON.stringify(request), once),
+    async start() {
+      draining = one.drain({ budget: { maxJobs: 1 } });
+      await until("the job runs", () => starts.length > 0);
+    },
+    /** Lets another drain get the job, as the consumer's last delivery. */
+    async finish(deliveries) {
+      await other.drain();
+      expect((await nats.operator.api(`CONSUMER.INFO.${consumer}`)).delivered.consumer_seq).toBe(deliveries);
+      expect(starts).toEqual(["keyed"]);
+      gate.resolve();
+      expect(await draining).toMatchObject({ acked: 1 });
+      await Promise.all([one.close(), other.close()]);
+    },
+  };
+}
 
-  await nats.operator.publish(reply, "-NAK");
+const nak = ({ reply }) => nats.operator.publish(reply, "-NAK");
+
+test("2.9 steps back, and delivers its newest job as new, if no pull can take a redelivery", async () => {
+  const { enqueue, pull, start, finish } = await setUp();
+  await enqueue("of a crashed worker");
+  const crashed = await pull();
+  await enqueue("keyed", { key: "a" });
+  await start();
+  await nak(crashed);
   await pull({ batch: 1, max_bytes: 1 });
-  await other.drain();
-  expect((await nats.operator.consumer(stream, consumer)).delivered.consumer_seq).toBe(3);
-  expect(starts).toEqual(["keyed"]);
-  gate.resolve();
-  expect(await draining).toMatchObject({ acked: 1 });
-  await Promise.all([one.close(), other.close()]);
+  await finish(3);
+});
+
+test("a consumer that has lost its state repeats a redelivery, as a new leader on 2.10 can", async () => {
+  const { consumer, enqueue, pull, start, finish } = await setUp();
+  await enqueue("keyed", { key: "a" });
+  await nak(await pull());
+  await start();
+  const { stream_name, config } = await nats.operator.api(`CONSUMER.INFO.${consumer}`);
+  await nats.operator.api(`CONSUMER.DELETE.${consumer}`);
+  await nats.operator.api(`CONSUMER.DURABLE.CREATE.${consumer}`, { stream_name, config });
+  await nak(await pull());
+  await finish(2);
 });
