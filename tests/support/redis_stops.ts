@@ -36,13 +36,17 @@ export function stopsAmong(writes: number, most: number): { nth: number; dies: b
   return all.filter((_, at) => at % stride === stride >> 1);
 }
 
-/** @param afterStop runs some jobs before anything else follows a stop, and returns their bodies. */
+/**
+ * @param afterStop runs some jobs before anything else follows a stop, and returns their bodies.
+ * @param repair what the manual tells an operator to do at the end, if the caller has died.
+ */
 export async function stopAtEachWrite(
   upstash: UpstashModel,
   create: () => Promise<World>,
   name: string,
   tally: StopTally,
   afterStop?: (world: World) => Promise<string[]>,
+  repair?: (world: World) => Promise<unknown>,
 ): Promise<void> {
   async function play(nth: number, dies: boolean) {
     const world = await create();
@@ -59,6 +63,7 @@ export async function stopAtEachWrite(
     // A batch on its way waits for the next move.
     if (error && (!dies || name === "move")) await send();
     const ran = [...early, ...(await runAll(world, name.startsWith("follow-ups")))];
+    if (error && dies) await repair?.(world);
     const stuck = (await world.command("KEYS", "*")).filter((key) => /:(id:|members:|waiting$)/.test(key));
     return { writes, ran, stuck, isAnswered: !(error && dies), isNoted: world.hasRuns };
   }

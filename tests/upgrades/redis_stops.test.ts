@@ -8,7 +8,7 @@ import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import type { BrokerQueue, QueueRules } from "../../src/broker.ts";
 import { passRedisTime } from "../support/redis_clock.ts";
 import { redisForFile } from "../support/redis_fixture.ts";
-import { FEATURES, newWorld, runSome, SCENARIOS, SETTINGS } from "../support/redis_scenarios.ts";
+import { FEATURES, newWorld, runSome, SCENARIOS, SETTINGS, type World } from "../support/redis_scenarios.ts";
 import { StopTally, stopAtEachWrite } from "../support/redis_stops.ts";
 import { sized } from "../support/sized.ts";
 import { upstashForFile } from "../support/upstash_model.ts";
@@ -31,6 +31,11 @@ async function openOld(name: string, rules?: QueueRules): Promise<BrokerQueue> {
   });
   await old.open();
   return old;
+}
+
+async function cancelListedGroups({ broker }: World) {
+  const jobs = createJobs({ broker: () => broker });
+  for (const { id } of await jobs.groups(queue("main"))) await jobs.cancelGroup(queue("main"), id);
 }
 
 const NAMES = sized(
@@ -56,6 +61,8 @@ for (const title of ["runs in the queue", "runs in the queue, keys and ids"]) {
           await world.passTime();
           return await runSome(world, old, false);
         },
+        // A group is stored before its jobs. Without the note, nothing shows that they will not come.
+        name === "enqueue a stored group" ? cancelListedGroups : undefined,
       ),
     600_000,
   );
