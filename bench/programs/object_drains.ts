@@ -12,7 +12,7 @@ import { commandsOf } from "../support/redis_cost.ts";
 
 type Kind = "Redis" | "NATS";
 
-const RUNNERS: Readonly<Record<string, object>> = {
+const RUNNERS: Readonly<Record<string, Record<string, string>>> = {
   EDDY_DRAINS: { EDDY_DRAINS: "EddyQueue" },
   consumerObject: { CONSUMER: "Consumer" },
   cron: {},
@@ -34,7 +34,7 @@ async function measure(kind: Kind, runner: string): Promise<Record<string, numbe
   };
   await using app = await deploy(
     { env: { ...broker.env, EDDY_BROKER: url.href } },
-    { vars: { ONE_QUEUE: "1" }, objects: RUNNERS[runner], onEffect },
+    { vars: { ONE_QUEUE: "1" }, objects: { ...RUNNERS[runner] }, onEffect },
   );
   const isCron = runner === "cron";
   const figures: Record<string, number> = {};
@@ -46,7 +46,7 @@ async function measure(kind: Kind, runner: string): Promise<Record<string, numbe
     const events = (await app.workerd.records()).filter(({ kind }) => !["fetch", "scheduled"].includes(kind));
     figures[`${what}: commands`] = ((await commands()) - before) / per;
     figures[`${what}: object requests`] = events.length / per;
-    figures[`${what}: rows`] = (await app.call("rows")) / per;
+    figures[`${what}: rows`] = (await app.call<number>("rows")) / per;
   };
   /** Enqueues lone jobs for a minute. The time of a start includes the enqueue. */
   const minute = async (what: string): Promise<void> => {

@@ -4,7 +4,7 @@ import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { until } from "../../support/until.ts";
-import { Workerd } from "../../support/workerd.ts";
+import { Workerd, type WorkerdOptions } from "../../support/workerd.ts";
 
 export const TOKEN = "test-token";
 
@@ -37,9 +37,14 @@ export const BROKERS = {
   },
 };
 
+interface Settings extends Partial<Pick<WorkerdOptions, "objects" | "rules">> {
+  readonly vars?: Record<string, string>;
+  onEffect?(name: string): unknown;
+}
+
 export async function deploy(
-  { env, hyperdrives },
-  { vars, objects = { EDDY_DRAINS: "EddyQueue" }, rules, onEffect } = {},
+  { env, hyperdrives = {} }: { env?: Record<string, string>; hyperdrives?: Record<string, string> },
+  { vars, objects = { EDDY_DRAINS: "EddyQueue" }, rules, onEffect }: Settings = {},
 ) {
   /** How often each effect has reached the sink. */
   const effects = new Map();
@@ -67,12 +72,12 @@ export async function deploy(
   return {
     workerd,
     effects,
-    call: (...args) => workerd.json("/call", { method: "POST", body: JSON.stringify(args) }),
-    saw: (...names) =>
+    call: <T>(...args: unknown[]) => workerd.json<T>("/call", { method: "POST", body: JSON.stringify(args) }),
+    saw: (...names: string[]) =>
       until(`the sink saw ${names.slice(0, 5)}`, () => names.every((name) => effects.has(name))),
     repeated: () => [...effects].filter(([name, count]) => count > 1 && !/^(error|tick)/.test(name)),
     /** Keeps the job with this name running, until the returned function is called. */
-    hold(name) {
+    hold(name: string) {
       const { promise, resolve } = Promise.withResolvers();
       held.set(name, promise);
       return resolve;

@@ -19,7 +19,7 @@ async function setUp() {
   const [one, other] = [appOn(nats.connect(), work), appOn(nats.connect(), work)];
   const consumer = `EDDY_JOBS_${work.name}.eddy_normal`;
   const once = { noMux: true, timeout: 10_000 };
-  let draining;
+  let draining: Promise<unknown>;
   await one.drain();
   return {
     consumer,
