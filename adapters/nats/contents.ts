@@ -87,7 +87,7 @@ async function listSorted(
 ): Promise<{ subjects: string[]; listedUntil: PerLevel<number> }> {
   const { names, store } = queue;
   let { subjectCount } = queue;
-  // Each key that waits has a subject too.
+  // Only delayed jobs are sorted, so the subjects of waiting keys do not count.
   if (subjectCount > SORTABLE_SUBJECTS && store.exists && hasQuickFilters(api))
     subjectCount -= await api.countSubjects(names.jobs, names.subject + lineTail());
   const isSortable = subjectCount <= SORTABLE_SUBJECTS || !hasQuickFilters(api);

@@ -116,7 +116,7 @@ export async function leaveLine(
     return record && { ...arrived(record, location), state: "ready", turn, isInTurn: true };
   };
   const { value } = (await store.update(api, jobRecordKey(identity), left, entry ?? null)) ?? {};
-  // Whoever has cancelled the job meanwhile does not know the copy.
+  // A cancel during the move removes only the old message, so the copy would still count as ready.
   if (value?.state === "cancelled" && !value.wasHeld && !isPending(value)) {
     if (await guardsOthers(api, queue.consumers.bySubject(copy.subject), location.sequence))
       await noteStopping(queue, api, { ...value, message: location });

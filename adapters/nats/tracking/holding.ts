@@ -198,8 +198,8 @@ export class Holding {
   }
 
   /**
-   * True if another delivery holds the record, and may be alive. That is so if this worker has stalled for a
-   * lease, or if the server has forgotten that delivery. It then counts this one the same, or from 1 again.
+   * True if another worker holds the record, and may still run the job. Either this worker has stalled for a
+   * lease, or the server has forgotten the other delivery. In that case its delivery count repeats, or is 1.
    */
   #isOvertaken(message: PulledJob, record: JobRecord | undefined): boolean {
     const { holder, identity } = this.#holdOf(message);
