@@ -14,6 +14,8 @@ export class TcpLink {
   #state: State = "up";
   /** How many connections the link has accepted. */
   connections = 0;
+  /** Sees what the server sends, before the client does. */
+  onReply: (bytes: Buffer) => void = () => {};
 
   private constructor(server: Server, port: number) {
     this.#server = server;
@@ -50,6 +52,11 @@ export class TcpLink {
     for (const socket of this.#sockets) socket.unpipe().resume();
   }
 
+  /** Like `forget`, but what the server sends still arrives. */
+  dropRequests(): void {
+    for (const socket of this.#sockets) if (socket.localPort === this.port) socket.unpipe().resume();
+  }
+
   /** Like `forget`, but answers the next bytes on each of those connections with a reset. */
   forgetAndReset(): void {
     this.forget();
@@ -72,6 +79,7 @@ export class TcpLink {
     if (this.#state === "cut") return void client.destroy();
     this.connections += 1;
     const server = new Socket().connect(port, "127.0.0.1");
+    server.on("data", (bytes: Buffer) => this.onReply(bytes));
     for (const [from, to] of [
       [client, server],
       [server, client],

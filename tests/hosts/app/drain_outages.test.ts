@@ -7,6 +7,7 @@ import { startRedisOverHttp } from "../../support/gateway.ts";
 import { HttpProxy, PASS, passing } from "../../support/http_proxy.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { TcpLink } from "../../support/tcp_link.ts";
+import { until } from "../../support/until.ts";
 
 setDefaultTimeout(240_000);
 
@@ -37,6 +38,12 @@ const LINKS = {
     return {
       broker: `ws://127.0.0.1:${link.port}`,
       direct: nats.url,
+      tcp: link,
+      // NATS cannot repeat a claim, so a job that the cut catches on its way has a test of its own.
+      async letJobsArrive() {
+        link.dropRequests();
+        await Bun.sleep(1_000);
+      },
       cut: () => link.cut(),
       restore: () => link.mend(),
       stop: () => link.stop(),
@@ -133,6 +140,28 @@ async function shortOutage({ cut, restore }) {
   restore();
 }
 
+test("on NATS, a job that a breaking connection drops loses an attempt, and then runs once", async () => {
+  const link = await LINKS.NATS();
+  const attempts = [];
+  const work = queue("dropped").handle((job) => void attempts.push(job.attempt), { lease: "10s" });
+  const jobs = createJobs({ broker: link.broker, queues: [work], log: () => {} });
+  try {
+    await jobs.enqueue(work, "on its way");
+    link.tcp.onReply = (bytes) => {
+      if (!bytes.includes("on its way")) return;
+      link.tcp.onReply = () => {};
+      link.cut();
+      link.restore();
+    };
+    await until("the job has run", async () => (await jobs.drain()).acked > 0);
+    expect(attempts).toEqual([2]);
+    expect(await jobs.counts(work)).toMatchObject({ ready: 0, running: 0, failed: 0 });
+  } finally {
+    await jobs.close();
+    await link.stop();
+  }
+});
+
 describe.concurrent.each([
   ["Redis", {}],
   ["Redis", { maxRequests: MAX_REQUESTS }],
@@ -149,6 +178,7 @@ describe.concurrent.each([
     let hadOutage = false;
     await using app = await busyApp(brokerName, async (_, start) => {
       if (start !== 10) return;
+      await app.link.letJobsArrive?.();
       await shortOutage(app.link);
       hadOutage = true;
       await Bun.sleep(1_000);
