@@ -39,7 +39,7 @@ const LINKS = {
       broker: `ws://127.0.0.1:${link.port}`,
       direct: nats.url,
       tcp: link,
-      // NATS cannot repeat a claim, so a job that the cut catches on its way has a test of its own.
+      // NATS cannot repeat a claim, so a cut during a delivery costs an attempt. Another test covers that.
       async letJobsArrive() {
         link.dropRequests();
         await Bun.sleep(1_000);
