@@ -154,6 +154,11 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     return this.options.concurrency - this.calls.size;
   }
 
+  /** True if another job could not start here now. */
+  get isFull(): boolean {
+    return this.freeSlots === 0;
+  }
+
   /** True if a slot is free, and no claim may still bring jobs for it. */
   get lacksJobs(): boolean {
     return this.freeSlots !== 0 && this.unansweredClaim === undefined;

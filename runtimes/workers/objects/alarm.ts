@@ -15,6 +15,7 @@ export const BACKSTOP_MS = 1_000;
 export class ObjectAlarm {
   readonly #storage: AlarmStorage;
   readonly #failed: (error: unknown) => void;
+  readonly #wallNow: () => number;
   readonly #latest: () => number;
   /**
    * Unix milliseconds. `null` if no alarm is set, `undefined` if the object has just started and does not
@@ -29,8 +30,10 @@ export class ObjectAlarm {
   constructor(
     storage: AlarmStorage,
     failed: (error: unknown) => void,
+    wallNow: () => number,
     latest: () => number = () => Number.POSITIVE_INFINITY,
   ) {
+    this.#wallNow = wallNow;
     this.#latest = latest;
     this.#storage = storage;
     this.#failed = failed;
@@ -40,7 +43,7 @@ export class ObjectAlarm {
   recall(): void {
     this.#storage.getAlarm().then((stored) => {
       // The runtime may have given up on an alarm in the past.
-      if (this.#at === undefined && stored !== null && stored > Date.now()) this.#at = stored;
+      if (this.#at === undefined && stored !== null && stored > this.#wallNow()) this.#at = stored;
     }, this.#failed);
   }
 

@@ -69,16 +69,22 @@ export class BrokerDrains {
   /** Makes the running drain claim again, or ends the pause before the next one. */
   #wake: (() => void) | undefined;
 
-  constructor(ctx: ObjectContext, options: BrokerDrainsOptions) {
+  /** @param platformOf makes the platform. The simulation has its own. */
+  constructor(
+    ctx: ObjectContext,
+    options: BrokerDrainsOptions,
+    platformOf: typeof objectPlatform = objectPlatform,
+  ) {
     const { plan = "free", limits } = options;
     this.#options = options;
     this.#log = harmless(options.log ?? consoleLog);
-    this.alarm = new ObjectAlarm(ctx.storage, (error) => void this.#report("Could not set the alarm", error));
+    const wallNow = (): number => this.#platform.wallNow();
+    const failed = (error: unknown): void => void this.#report("Could not set the alarm", error);
+    this.alarm = new ObjectAlarm(ctx.storage, failed, wallNow);
     this.alarm.recall();
-    this.events = new PacedEvents(workersLimits(plan, "alarm", limits).requests, (at) =>
-      this.alarm.setBy(at),
-    );
-    this.#platform = objectPlatform(this.events, { ctx, plan, limits });
+    const { requests } = workersLimits(plan, "alarm", limits);
+    this.events = new PacedEvents(requests, (at) => this.alarm.setBy(at), wallNow);
+    this.#platform = platformOf(this.events, { ctx, plan, limits });
   }
 
   /** Call when the broker may have new work. If that begins an event, tell `events` first. */
@@ -109,21 +115,26 @@ export class BrokerDrains {
 
   async #runRound(): Promise<void> {
     const { signal } = this.#stopping;
-    const timer = setInterval(() => void this.events.renew(), EVENT_MS);
+    const platform = this.#platform;
+    const askForEvent = (): void => {
+      cancelTimer = platform.setTimer(EVENT_MS, askForEvent);
+      void this.events.renew();
+    };
+    let cancelTimer = platform.setTimer(EVENT_MS, askForEvent);
     let pauseMs = await this.#drainOnce(signal);
     while ((this.#isPoked || pauseMs <= NEAR_MS) && !signal.aborted) {
       await this.#pause(this.#isPoked ? 0 : pauseMs);
       if (!signal.aborted) pauseMs = await this.#drainOnce(signal);
     }
-    clearInterval(timer);
+    cancelTimer();
     this.#round = this.#wake = this.events.onGranted = undefined;
-    if (pauseMs < Infinity && !signal.aborted) this.alarm.setBy(Date.now() + pauseMs, SLACK_MS);
+    if (pauseMs < Infinity && !signal.aborted) this.alarm.setBy(platform.wallNow() + pauseMs, SLACK_MS);
   }
 
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, ms);
-      this.#wake = () => resolve(clearTimeout(timer));
+      const cancelTimer = this.#platform.setTimer(ms, resolve);
+      this.#wake = () => resolve(cancelTimer());
     });
   }
 
@@ -136,10 +147,10 @@ export class BrokerDrains {
       const jobs = report.jobs + report.acked + report.dead;
       if (goesOn(report) && !signal.aborted) await this.events.renew();
       if (jobs > 0 || nextDueMs !== 0) this.#backoff.begin();
-      const retryMs = nextDueMs === 0 ? this.#backoff.next(Math.random()) : Infinity;
+      const retryMs = nextDueMs === 0 ? this.#backoff.next(this.#platform.random()) : Infinity;
       return gapAfter({ jobs, nextDueMs }, Math.min(retryMs, options.idleMs?.(report) ?? Infinity));
     } catch (error) {
-      const retryInMs = this.#backoff.next(Math.random());
+      const retryInMs = this.#backoff.next(this.#platform.random());
       await this.#report("Could not drain the queues", error, { retryInMs });
       // An `onError` that enqueues would otherwise repeat the drain without a pause.
       this.#isPoked = false;

@@ -25,12 +25,14 @@ export class ObjectEvents implements LimitRenewal {
   /** When an event was asked for, in Unix milliseconds. `Infinity` if none is wanted. */
   wantedAt = Number.POSITIVE_INFINITY;
   readonly #wakeBy: (at: number) => void;
+  readonly #wallNow: () => number;
   #depth = FROM_WORKER;
   #next: PromiseWithResolvers<void> | undefined;
   #endAlarm: (() => void) | undefined;
 
   /** @param wakeBy makes the alarm go off by this time. */
-  constructor(wakeBy: (at: number) => void) {
+  constructor(wakeBy: (at: number) => void, wallNow: () => number) {
+    this.#wallNow = wallNow;
     this.#wakeBy = wakeBy;
   }
 
@@ -58,7 +60,7 @@ export class ObjectEvents implements LimitRenewal {
   renew(): Promise<void> {
     if (this.#next === undefined) {
       this.#next = Promise.withResolvers();
-      this.wantedAt = Date.now();
+      this.wantedAt = this.#wallNow();
       this.#wakeBy(this.wantedAt);
       this.#endAlarm?.();
     }

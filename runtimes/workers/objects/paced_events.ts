@@ -25,8 +25,8 @@ export class PacedEvents extends ObjectEvents implements SharedRequests {
   /** The broker's calls that began in the current event. */
   #calls = 0;
 
-  constructor(limit: number, wakeBy: (at: number) => void) {
-    super(wakeBy);
+  constructor(limit: number, wakeBy: (at: number) => void, wallNow: () => number) {
+    super(wakeBy, wallNow);
     this.#limit = limit;
     this.forHandlers = Math.ceil(limit * (1 - BROKER_SHARE));
   }

@@ -99,7 +99,10 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
     readonly #queues: ObjectQueues;
     readonly #relay: OutboxRelay;
     readonly #alarm: ObjectAlarm;
-    readonly #events = new ObjectEvents((at) => this.#alarm.setBy(at));
+    readonly #events = new ObjectEvents(
+      (at) => this.#alarm.setBy(at),
+      () => Date.now(),
+    );
     readonly #drains: ObjectDrains | undefined;
     /** Receives the failures of the object's own work, if the app has `onError`. */
     #errors: ErrorReports | undefined;
@@ -121,6 +124,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
           log("error", "Could not set the alarm", { error: describeThrown(error) });
           failed(error);
         },
+        () => Date.now(),
         () => Math.min(this.#relay.dueAt, this.#events.wantedAt),
       );
       const stubOf = (route: FollowUpRoute): unknown =>

@@ -36,7 +36,7 @@ function alarmOf(): { alarm: ObjectAlarm; sets: (number | null)[] } {
       sets.push(null);
     },
   } as unknown as AlarmStorage;
-  return { alarm: new ObjectAlarm(storage, () => {}), sets };
+  return { alarm: new ObjectAlarm(storage, () => {}, Date.now), sets };
 }
 
 interface World {
