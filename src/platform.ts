@@ -27,6 +27,12 @@ type Fetch = (input: string | URL | Request, init?: RequestInit) => Promise<Resp
 /** Decides when and whether a request is passed to `send`. */
 export type FetchInterceptor = (send: Fetch, ...request: Parameters<Fetch>) => Promise<Response>;
 
+/** @internal */
+export interface HandlerInterceptor extends FetchInterceptor {
+  /** Takes the requests that the handler makes through `jobs`. They use the connection of the broker. */
+  toBroker?: FetchInterceptor;
+}
+
 /** Lets a drain see the requests that handlers make without `job.fetch`, for example through an SDK. */
 export interface RequestMeter {
   /**

@@ -124,7 +124,7 @@ export interface ScheduleHost {
   inTurn?<T>(work: () => Promise<T>): Promise<T>;
   isStopping(): boolean;
   hasJobs(): boolean;
-  /** True if all slots are taken, so that the next claim may be far off. */
+  /** True if no job can start, so that the next claim may be far off. */
   isFull(): boolean;
   failed(error: Error, retryInMs: number | undefined): void;
   /** Called when the keeper is no longer busy. The consumer then claims again. */
@@ -134,6 +134,8 @@ export interface ScheduleHost {
 interface ScheduleBudget {
   /** True if calls to the broker count as requests. */
   readonly isRemote: boolean;
+  /** @internal True if the drain must leave nothing to a next one. */
+  readonly isLasting?: boolean;
   /**
    * Keeps requests back during one call. Returns a function that ends this, or undefined if none are left.
    *

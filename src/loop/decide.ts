@@ -10,7 +10,7 @@
 
 import { limitsRunning } from "../port/rules.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
-import { isAlone, isDoneAlone } from "./last_chances.ts";
+import { isAlone, isDoneAlone, othersTurnEndsAt, owesTurn } from "./last_chances.ts";
 import { ABORT_SHARE, claimWaitMs, LATE_RENEWAL_SHARE } from "./lease_times.ts";
 import { MAX_WAIT_FOR_SLOT_MS } from "./prefetch.ts";
 import type { QueueState } from "./queue_state.ts";
@@ -45,6 +45,10 @@ export type Action<Call = never> =
   | { readonly kind: "abandon"; readonly leaseId: string }
   /** The queue no longer needs the worker to itself. */
   | { readonly kind: "leaveAloneLine" }
+  /** Last chances have had the worker for a while. Give the other queues a turn. */
+  | { readonly kind: "giveTurn" }
+  /** Ask the host of a lasting drain for new limits. */
+  | { readonly kind: "renewLimits" }
   /** The drain claims and starts no more jobs of this queue. Those that wait are released next. */
   | { readonly kind: "stopTaking"; readonly why: BudgetEnd | "empty" };
 
@@ -85,6 +89,7 @@ export function decide<Call extends HandlerCall>(
     planEndOfClaimWait(queue);
   if (inHand !== undefined) return inHand;
   if (queue.worker.aloneLine.length > 0 && isDoneAlone(queue)) return { kind: "leaveAloneLine" };
+  if (queue.worker.aloneLine.length > 0 && owesTurn(queue)) return { kind: "giveTurn" };
   // A drain ends when claims find its queues empty, and it neither holds a job nor waits for one.
   if (queue.foundEmpty && queue.takesJobs && queue.holdsNoLease && !queue.worker.hasWork)
     return { kind: "stopTaking", why: queue.upkeep?.isCutShort ? "requests" : "empty" };
@@ -111,6 +116,7 @@ export function decide<Call extends HandlerCall>(
     fullAt,
     stuckAt(queue),
     queue.attentionAt,
+    queue.worker.budget?.recheckAt(queue, now) ?? NEVER,
   );
   return { kind: "wait", until };
 }
@@ -218,6 +224,7 @@ function planStart(queue: QueueState, now: number): Action | undefined {
   const jobs = startable(queue, now);
   if (jobs === undefined) return undefined;
   const room = queue.worker.budget?.roomToStart(queue, jobs, now) ?? jobs.length;
+  if (room === "renewLimits") return { kind: room };
   if (typeof room === "string") return { kind: "stopTaking", why: room };
   return room === 0 ? undefined : { kind: "start", jobs: room < jobs.length ? jobs.slice(0, room) : jobs };
 }
@@ -261,8 +268,8 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
   if (now < resumesAt(queue)) return resumesAt(queue);
   if (queue.failedClaim !== undefined) return waitsToRetry(queue) ? NEVER : AT_ONCE;
   if (queue.wasStuck && mayOvertakeVerdicts(queue)) return NEVER;
-  if (worker.aloneLine.length > 0)
-    return worker.aloneLine[0] === queue && worker.holdsNoLease ? AT_ONCE : NEVER;
+  if (worker.aloneLine.length > 0 && now >= queue.turnEndsAt)
+    return worker.aloneLine[0] === queue && worker.holdsNoLease ? othersTurnEndsAt(worker) : NEVER;
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
     if (queue.wasStuck) return NEVER;
     const inMs = queue.claimSize.aheadInMs(waiting.length, queue.calls.size, queue.runningForMs(now));
@@ -295,7 +302,7 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
       ? { kind: "send", claim: failedClaim }
       : { kind: "stopTaking", why: "requests" };
   }
-  const isForLastChance = worker.aloneLine.length > 0;
+  const isForLastChance = worker.aloneLine[0] === queue;
 
   // Verdicts that are sent with the claim make room for new jobs.
   const leaving = sendable(queue);
@@ -303,13 +310,16 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   const heldBytes = leaving.reduce((sum, { delivery }) => sum - delivery.body.length, queue.heldBytes);
   if (held > 0 && heldBytes >= queue.maxBytes) return undefined;
   // Without a free slot, the claim is for the time when the running handlers have ended.
-  const slots = isForLastChance ? 1 : queue.freeSlots || queue.options.concurrency;
+  const free = isForLastChance ? 1 : queue.freeSlots || queue.options.concurrency;
+  const slots = budget?.slotsToFill(queue, free, now) ?? free;
+  if (slots === 0) return undefined;
   // One slow job would shrink the claims to one job. A drain has too few requests to let them grow again.
   const wantedHere = isForLastChance ? 1 : queue.toRetake || claimSize.wanted(slots);
   const missing = queue.isFillingBatch(now) ? Math.max(1, wantedHere - queue.waiting.length) : wantedHere;
   const wanted = Math.min(missing, limits.maxBatch, limits.maxInFlight - held);
   if (wanted < 1) return undefined;
   const max = budget === undefined ? wanted : budget.roomFor(queue, wanted, now);
+  if (max === "renewLimits") return { kind: max };
   // Other jobs in hand may take less than planned, which leaves room for this claim.
   if (typeof max === "string") {
     const why = queue.foundEmpty && !budget?.waitsFor(queue) ? "empty" : max;
@@ -317,7 +327,9 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   }
   if (max === 0) return undefined;
   const waitMs =
-    can.waits && !worker.isDrain && !isForLastChance ? claimWaitMs(limits.leaseMs, queue.options.renew) : 0;
+    can.waits && !worker.isDrain && worker.aloneLine.length === 0
+      ? claimWaitMs(limits.leaseMs, queue.options.renew)
+      : 0;
   const maxBytes = Math.max(1, queue.maxBytes - heldBytes);
   return { kind: "send", claim: { max, maxBytes, slots, waitMs, isWaiting: waitMs > 0, isResent: false } };
 }

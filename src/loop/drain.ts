@@ -80,6 +80,7 @@ class Drain {
     this.#platform = platform;
     this.#rates = new RateChecks(loop, budget);
     this.#outage = new Outage(budget.queues);
+    budget.connections.onFreed = loop.changed;
   }
 
   /** Call with the events of all queues. */
@@ -90,8 +91,9 @@ class Drain {
     if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.requests.hitLimit(true);
     if (event.retryInMs === undefined) return;
     this.#budget.noteError();
-    if (this.#outage.failed(event.error, this.#platform.now()) && !this.#budget.outlastsOutages)
-      this.failure ??= event.error;
+    // After a lasting drain has given up, no other would start until its handlers have ended.
+    const mustGoOn = this.#budget.kind === "lasting" && this.#loop.running > 0;
+    if (this.#outage.failed(event.error, this.#platform.now()) && !mustGoOn) this.failure ??= event.error;
   };
 
   /** Lets the drain last until this time, if that is later than its end. */

@@ -10,15 +10,20 @@
  * line when its last chances have run, or when another worker probably has them. A drain in which nothing
  * runs yet releases the other jobs instead.
  *
+ * Between two last chances, the other queues get a turn if they have stood still for a second.
+ *
  * @module
  */
 
 import type { QueueState } from "./queue_state.ts";
 import type { HeldJob } from "./records.ts";
+import { AT_ONCE } from "./times.ts";
 import type { WorkerState } from "./worker_state.ts";
 
 /** A queue stops waiting for its last chances after it claimed this many other jobs alone. */
 const MAX_OTHERS_ALONE = 16;
+/** After last chances have run this long, the other queues may claim for as long, in milliseconds. */
+const TURN_MS = 1_000;
 
 /** True if this job is the only one in hand and no claim can bring another. */
 export function isAlone(job: HeldJob, worker: WorkerState<QueueState>): boolean {
@@ -36,6 +41,7 @@ export function joinAloneLine(queue: QueueState, got: number): void {
   const { aloneLine } = queue.worker;
   const isInLine = aloneLine.includes(queue);
   const came = queue.lastChances.length;
+  if (came > 0 || got === 0) queue.turnEndsAt = AT_ONCE;
   if (came > 0) {
     if (!isInLine) aloneLine.push(queue);
     queue.releasedLastChances = Math.max(0, queue.releasedLastChances - came);
@@ -51,4 +57,26 @@ export function joinAloneLine(queue: QueueState, got: number): void {
 export function isDoneAlone(queue: QueueState): boolean {
   const { worker, releasedLastChances } = queue;
   return worker.aloneLine[0] === queue && releasedLastChances === 0 && worker.holdsNoLease;
+}
+
+/** True if the queue has the worker to itself, and has to give the others a turn before its next claim. */
+export function owesTurn(queue: QueueState): boolean {
+  const { worker } = queue;
+  return worker.aloneLine[0] === queue && worker.aloneMs >= TURN_MS && worker.holdsNoLease;
+}
+
+/** Lets the queues outside the line claim for a moment, and moves the first queue to the line's end. */
+export function giveTurn(worker: WorkerState<QueueState>, now: number): void {
+  const { aloneLine, queues } = worker;
+  worker.aloneMs = 0;
+  aloneLine.push(...aloneLine.splice(0, 1));
+  for (const queue of queues) {
+    if (aloneLine.includes(queue)) continue;
+    queue.turnEndsAt = now + TURN_MS;
+    worker.pollAgain(queue.name);
+  }
+}
+
+export function othersTurnEndsAt({ queues }: WorkerState<QueueState>): number {
+  return Math.max(...queues.map(({ takesJobs, turnEndsAt }) => (takesJobs ? turnEndsAt : AT_ONCE)));
 }

@@ -83,7 +83,7 @@ export class AutoPrefetch {
   }
 }
 
-/** Returns the average after one more value. The newest counts for {@linkcode WEIGHT}. */
-export function movingAverage(average: number | undefined, newest: number): number {
-  return average === undefined ? newest : average + WEIGHT * (newest - average);
+/** Returns the average after one more value. The newest counts for `weight`. */
+export function movingAverage(average: number | undefined, newest: number, weight: number = WEIGHT): number {
+  return average === undefined ? newest : average + weight * (newest - average);
 }

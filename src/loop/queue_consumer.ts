@@ -21,7 +21,7 @@ import { asError, brokerBackoffMs } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { type Action, decide, type PlannedClaim } from "./decide.ts";
 import { type EmitEvent, type LoopEvent, reportedAs } from "./events.ts";
-import { joinAloneLine } from "./last_chances.ts";
+import { giveTurn, joinAloneLine } from "./last_chances.ts";
 import { GIVE_BACK_SHARE } from "./lease_times.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import type { QueueState } from "./queue_state.ts";
@@ -134,7 +134,15 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
       case "leaveAloneLine":
         state.leaveAloneLine();
         break;
+      case "giveTurn":
+        giveTurn(state.worker, now);
+        this.#deps.changed(now);
+        break;
+      case "renewLimits":
+        state.worker.budget?.renewLimits();
+        break;
       case "stopTaking":
+        if (action.why !== "empty") state.worker.budget?.usedUp(state, action.why, now);
         state.stopTaking(action.why);
         // Other queues may have waited for this one.
         this.#deps.changed(now);
@@ -164,8 +172,17 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
 
   /** Aborts a handler that ran too long. If it ignored that, stops waiting for it. */
   #timeOut(call: Call, now: number): void {
-    const timeout = new JobTimeoutError(this.state.options.timeoutMs ?? NEVER);
-    if (call.isTimedOut) return this.#runner.giveUp(call, timeout, now);
+    const { timeoutMs = NEVER } = this.state.options;
+    const leftMs = call.clock?.leftMs(call.startedAt + timeoutMs, now) ?? 0;
+    if (leftMs > 0 && !call.isTimedOut) {
+      call.timeoutAt = now + leftMs;
+      return;
+    }
+    const timeout = new JobTimeoutError(timeoutMs);
+    if (call.isTimedOut) {
+      if (call.clock) call.clock.timeout = timeout;
+      return this.#runner.giveUp(call, timeout, now);
+    }
     for (const index of call.held.keys()) this.#runner.abort(call, index, timeout);
     if (!call.hasStarted) return this.#runner.giveUp(call, timeout, now);
     call.isTimedOut = true;
@@ -358,7 +375,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     };
     emit(event, deliveries);
 
-    if (got > 0 && state.waiting.length === 0) state.batchWaitsUntil = now + state.options.batchWaitMs;
+    if (got > 0 && state.waiting.length === 0) state.beginBatch(now);
     const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, now, traits) : [];
     if (this.#runner.admit === undefined) for (const job of jobs) state.lineUp(job);
     const againInMs = this.#runner.admit?.(jobs, reply, now) ?? NEVER;
@@ -372,6 +389,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     state.dueAt = now + state.dueInMs;
     state.wasEmpty = got === 0;
     if (got > 0) state.hasBacklog = undefined;
+    if (got > 0) state.worker.resumeEmptyQueues();
     if (got > 0 && state.worker.isDrain) state.hadKeys ||= deliveries.some(({ key }) => key !== undefined);
     state.worker.budget?.claimed(state, deliveries);
     // After a reply that was limited by its bytes, the broker has more jobs ready.

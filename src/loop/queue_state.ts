@@ -9,6 +9,7 @@ import type { BrokerLimits, Delivery, Verdict } from "../broker.ts";
 import { Chain } from "../util/linked_list.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
 import type { CutShort, RequestKind } from "./budget/questions.ts";
+import { WaitClock } from "./budget/wait_clock.ts";
 import type { ClaimSize } from "./claim_size.ts";
 import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "./lease_times.ts";
 import type { LoopOptions, QueueStateOptions } from "./options.ts";
@@ -113,6 +114,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   releasedLastChances = 0;
   /** How many other jobs were claimed alone instead. */
   othersAlone = 0;
+  /** Until when it may claim although last chances of other queues wait. */
+  turnEndsAt = AT_ONCE;
 
   // --- the end of a drain ---
   /** True if the drain's last claim found the queue empty. */
@@ -156,7 +159,12 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   /** True if another job could not start here now. */
   get isFull(): boolean {
-    return this.freeSlots === 0;
+    return this.freeSlots === 0 || this.lacksConnection;
+  }
+
+  /** True if a slot is free, but no connection for its next job. */
+  get lacksConnection(): boolean {
+    return this.freeSlots > 0 && this.worker.budget?.lacksConnection(this) === true;
   }
 
   /** True if a slot is free, and no claim may still bring jobs for it. */
@@ -262,7 +270,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   /** Returns `Budget.roomFor` for one job at this time. */
   roomAt(at: number): number | BudgetEnd | undefined {
-    return this.worker.budget?.roomFor(this, 1, at);
+    const room = this.worker.budget?.roomFor(this, 1, at);
+    return room === "renewLimits" ? 0 : room;
   }
 
   /** See `Budget.ran`. */
@@ -281,6 +290,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     const { aloneLine } = this.worker;
     const index = aloneLine.indexOf(this);
     if (index >= 0) aloneLine.splice(index, 1);
+    if (aloneLine.length === 0) this.worker.aloneMs = 0;
     this.releasedLastChances = 0;
     this.othersAlone = 0;
   }
@@ -353,10 +363,17 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     (job.traits.isLastChance ? this.lastChances : this.waiting).push(job);
   }
 
+  /** Begins the wait for a full batch. */
+  beginBatch(now: number): void {
+    const { batchWaitMs } = this.options;
+    if (batchWaitMs > 0)
+      this.batchWaitsUntil = now + Math.min(batchWaitMs, this.worker.budget?.maxBatchWaitMs(now) ?? NEVER);
+  }
+
   /** True while the jobs at hand wait for a full batch. */
   isFillingBatch(now: number): boolean {
-    const { waiting, options, worker } = this;
-    if (options.batchWaitMs === 0 || worker.isDrain || waiting.length === 0) return false;
+    const { waiting, options } = this;
+    if (options.batchWaitMs === 0 || waiting.length === 0) return false;
     return waiting.length < options.batchSize && now < this.batchWaitsUntil;
   }
 
@@ -373,12 +390,13 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   /** Gives a call a slot. Its jobs no longer wait. */
   addCall(call: Call): void {
-    const { timeoutMs = NEVER, batchWaitMs } = this.options;
+    const { timeoutMs = NEVER } = this.options;
     this.unqueue(call.held);
-    this.batchWaitsUntil = call.startedAt + batchWaitMs;
+    this.beginBatch(call.startedAt);
     this.calls.add(call);
     this.#startedAtSum += call.startedAt;
     call.timeoutAt = call.startedAt + timeoutMs;
+    if (timeoutMs !== NEVER && this.worker.isDrain) call.clock = new WaitClock();
     this.attendAt(call.timeoutAt);
     this.worker.budget?.started(this, call);
   }
@@ -409,6 +427,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   addVerdict(job: HeldJob, verdict: Verdict, now: number): void {
     if (verdict.writes?.some(({ dueInMs }) => dueInMs !== undefined)) this.addsUpkeep = true;
+    if (job.traits.isLastChance && job.isStarted) this.worker.aloneMs += now - job.lease.receivedAt;
     this.verdicts.push({ delivery: job.delivery, verdict, size: verdictSize(verdict), job, since: now });
   }
 

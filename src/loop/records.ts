@@ -7,6 +7,7 @@
 
 import type { Delivery, NewJob, Save, Settlement, Verdict } from "../broker.ts";
 import { Chained } from "../util/linked_list.ts";
+import type { WaitClock } from "./budget/wait_clock.ts";
 
 /** One claim's lease. */
 export interface Lease {
@@ -83,6 +84,8 @@ export class HandlerCall extends Chained {
   readonly startedAt: number;
   /** When its signals are aborted and, if it ignores that, when its slot is taken back. */
   timeoutAt = Number.POSITIVE_INFINITY;
+  /** Set if it has a timeout in a drain. */
+  clock: WaitClock | undefined;
   isTimedOut = false;
   isOver = false;
 

@@ -6,6 +6,7 @@
  */
 import type { Chain, Chained } from "../util/linked_list.ts";
 import type { DrainBudget } from "./budget/budget.ts";
+import type { Connections } from "./budget/connections.ts";
 import type { JobCosts } from "./budget/job_costs.ts";
 import type { Budget } from "./budget/questions.ts";
 import type { RequestBudget } from "./budget/request_budget.ts";
@@ -90,12 +91,13 @@ export interface WorkerView extends View<WorkerState<QueueState>, "inEmptyContex
 type BudgetFact = "refusesStep" | "hasRoomForQueue" | "nextMemo";
 type BudgetVerb = "recallMemo" | "opened" | "noteError" | "countStep";
 type ReserveVerb = "putAside" | "freeSetAside" | "withSetAside" | "reserveForUpkeep" | "upkeepTurns";
-type FetchVerb = "connections" | "untilFetchFits" | "takeFetch" | "countRedirect" | "hitLimit" | "close";
+type FetchVerb = "untilFetchFits" | "takeFetch" | "countRedirect" | "hitLimit" | "close";
 
 /** The methods of `Budget` take a `QueueState`, so only the loop can call them. */
 export interface BudgetView extends View<DrainBudget, BudgetFact | BudgetVerb | keyof Budget<QueueState>> {
   readonly time: View<TimeBudget, "beginOpening">;
   readonly requests: View<RequestBudget, "has" | "keptForLeases" | ReserveVerb | FetchVerb>;
+  readonly connections: View<Connections, "run" | "reclaim">;
   readonly waiting: View<Waiting, "waitsForDelay" | "countPoll">;
   readonly costsOf: (queue: QueueView) => View<JobCosts>;
 }

@@ -34,6 +34,8 @@ export class WorkerState<Queue extends QueueFacts> {
   readonly aloneLine: Queue[] = [];
   /** The number of last chances in hand that do not run. Nothing else may start: it could kill the worker. */
   idleLastChances = 0;
+  /** How long last chances have run since the other queues had a turn, in milliseconds. */
+  aloneMs = 0;
   /** Handlers start in it. The loop itself has the context of the request or job that last woke it. */
   readonly inEmptyContext: InContext | undefined;
   /** Calls the app's other functions in it, if the platform can enter it at once. */
@@ -91,6 +93,12 @@ export class WorkerState<Queue extends QueueFacts> {
     if (queue === undefined) return this.#onUnopened?.(queueName);
     if (queue.stoppedTaking === "empty") queue.stoppedTaking = undefined;
     queue.pollNow();
+  }
+
+  /** Call when a drain has new work. If it is a lasting one, its empty queues wait for their due jobs again. */
+  resumeEmptyQueues(): void {
+    if (this.budget?.kind !== "lasting") return;
+    for (const queue of this.queues) if (queue.stoppedTaking === "empty") queue.stoppedTaking = undefined;
   }
 
   get running(): number {

@@ -84,8 +84,9 @@ export class Keeper extends RecordKeeper {
 
   #planCheck(host: ScheduleHost): void {
     const { platform, budget } = this.context;
-    // A drain needs its requests to renew leases. The next cron carries out the schedules.
-    if (this.#cancelCheck !== undefined || budget?.isRemote || !host.hasJobs()) return;
+    // A bounded drain needs its requests to renew leases. The next cron carries out the schedules.
+    const isNeeded = budget?.isLasting || (!budget?.isRemote && host.hasJobs());
+    if (this.#cancelCheck !== undefined || !isNeeded) return;
     this.#cancelCheck = platform.setTimer(FULL_CHECK_MS, () => {
       this.#cancelCheck = undefined;
       if (host.isStopping()) return;

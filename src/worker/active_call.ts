@@ -26,6 +26,7 @@ export class ActiveCall extends CallView {
   constructor(held: readonly JobView[], jobs: readonly ActiveJob[], startedAt: number) {
     super(held, startedAt);
     this.jobs = jobs;
+    for (const job of jobs) job.joinCall(this);
   }
 
   override get requests(): number {

@@ -38,6 +38,7 @@ import { storedForm } from "../job/streams/chunks.ts";
 import { LiveText } from "../job/streams/live.ts";
 import { LIVE_MS, saveWithinMs } from "../job/streams/pace.ts";
 import type { Log, LogLevel } from "../log.ts";
+import type { CallView } from "../loop/views.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
@@ -63,6 +64,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
   readonly claimedAt: number;
   /** Set in an app with the option `context`. */
   readonly scope: ContextScope | undefined;
+  #call: CallView | undefined;
   #body: unknown;
   #decision: Outcome | undefined;
   #isAcked = false;
@@ -92,6 +94,10 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
     // Node 22 tracks promises only once a store was set. Until then, `enterWith` reaches the whole process.
     if (createContext) context.platform.asyncContext?.run(this, () => {});
     this.scope = createContext && new ContextScope(createContext, this);
+  }
+
+  joinCall(call: CallView): void {
+    this.#call = call;
   }
 
   get id(): string {
@@ -619,7 +625,9 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
   /** Charges the job's requests and steps to the budget. Undefined in a long-lived worker. */
   get spending(): JobSpending | undefined {
     const { budget, platform } = this.#context;
-    this.#spending ??= budget && new JobSpending(budget, platform, this);
+    this.#spending ??=
+      budget &&
+      new JobSpending(budget, platform, this, this.#call && { queue: this.queue, call: this.#call });
     return this.#spending;
   }
 

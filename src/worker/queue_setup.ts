@@ -111,6 +111,7 @@ function scheduleContextOf({ budget, ...deps }: WorkerLoopDeps): ScheduleContext
       get isRemote() {
         return budget.isRemote;
       },
+      isLasting: budget.kind === "lasting",
       reserveForSchedules: (requests, canWait) => budget.requests.reserveForUpkeep(requests, canWait),
     },
   };

@@ -17,7 +17,7 @@ export const UNKNOWN_SCHEDULE =
 /** Milliseconds to wait when only unknown schedules are due, since they stay due. */
 const UNKNOWN_PAUSE_MS = 60_000;
 
-/** A drain tries again at once, this often in all. Then it leaves the records to the next drain. */
+/** A bounded drain tries again at once, this often in all. Then it leaves the records to the next drain. */
 const MAX_DRAIN_FAILURES = 3;
 
 /** A drain sweeps at most this many times between two claims. */
@@ -92,8 +92,9 @@ export class RecordKeeper implements ScheduleKeeper {
       return;
     }
     this.#failures += 1;
-    const pauseMs = budget ? 0 : brokerBackoffMs(this.#failures, platform.random());
-    const givesUp = budget !== undefined && this.#failures >= MAX_DRAIN_FAILURES;
+    const isBounded = budget !== undefined && !budget.isLasting;
+    const pauseMs = isBounded ? 0 : brokerBackoffMs(this.#failures, platform.random());
+    const givesUp = isBounded && this.#failures >= MAX_DRAIN_FAILURES;
     this.retryAt = givesUp ? Infinity : platform.now() + pauseMs;
     host.failed(error, givesUp ? undefined : pauseMs);
   }

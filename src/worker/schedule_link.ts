@@ -70,7 +70,7 @@ export class ScheduleLink implements ScheduleHost {
 
   inTurn<T>(work: () => Promise<T>): Promise<T> {
     const { budget } = this.#deps;
-    return budget?.isRemote ? budget.requests.upkeepTurns.run(work, undefined, false) : work();
+    return budget?.isRemote ? budget.requests.upkeepTurns.run(work) : work();
   }
 
   goesFirst(requests: number): boolean {
@@ -80,8 +80,13 @@ export class ScheduleLink implements ScheduleHost {
   /** Call after each claim. Returns in how many milliseconds the schedules need another one. */
   claimed({ records: stored, deliveries }: ClaimReply): number {
     const { state, context, budget } = this.#deps;
-    // A few dead letters cost as many requests as a page of them. So they wait while claims bring jobs.
-    const waits = budget?.isRemote && deliveries.length > 0 && this.#died > 0 && this.#died < TRIM_PAGE;
+    // A few dead letters cost as many requests as a page of them. So a bounded drain runs its jobs first.
+    const waits =
+      budget?.kind === "bounded" &&
+      budget.isRemote &&
+      deliveries.length > 0 &&
+      this.#died > 0 &&
+      this.#died < TRIM_PAGE;
     const records = waits ? { version: stored?.version, dueInMs: NEVER } : stored;
     // A drain spares that request if the record may exist.
     const looks = this.#mayLackTrim && (!state.worker.isDrain || records?.dueInMs === undefined);
@@ -138,7 +143,7 @@ export class ScheduleLink implements ScheduleHost {
   }
 
   isFull(): boolean {
-    return this.#deps.state.freeSlots === 0;
+    return this.#deps.state.isFull;
   }
 
   failed(error: Error, retryInMs: number | undefined): void {

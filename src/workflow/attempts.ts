@@ -15,6 +15,7 @@ import type { JobSpending } from "../job/running/job_budget.ts";
 import { isPermanent } from "../job/running/permanent_errors.ts";
 import type { CallOutcome } from "../job/saved_run.ts";
 import type { Log } from "../log.ts";
+import { WaitClock } from "../loop/budget/wait_clock.ts";
 import type { Platform } from "../platform.ts";
 import type { CapturedContext } from "../util/capture_context.ts";
 import { plainError } from "../util/plain_error.ts";
@@ -66,6 +67,8 @@ class Attempt {
   readonly call: Call;
   readonly settings: StepSettings;
   readonly controller = new AbortController();
+  /** Set where the platform limits requests. */
+  clock: WaitClock | undefined;
   hasBegun = false;
   /** True if its function could see an interruption, and may have caught it. */
   isExposed = false;
@@ -147,8 +150,9 @@ export class Attempts {
       const begin = (): unknown => this.#begin(attempt, work);
       // The line that declared the step may have the request counter of an earlier drain.
       const { requestMeter } = platform;
+      attempt.clock = requestMeter && new WaitClock();
       const counted = (): unknown =>
-        requestMeter ? requestMeter.intercept(spending?.request, begin) : begin();
+        requestMeter ? requestMeter.intercept(spending?.requestWith(attempt.clock), begin) : begin();
       value = await (spending ? spending.step(counted) : begin());
     } catch (error) {
       spending?.noticeLimit(error);
@@ -171,18 +175,8 @@ export class Attempts {
     const { platform, keyOf, around, pauseKey } = this.#deps;
     const { call, controller, settings } = attempt;
     attempt.hasBegun = true;
-    attempt.cancelTimer = platform.setTimer(settings.timeoutMs, () => {
-      const error = new DOMException(
-        `The step ran longer than its timeout of ${settings.timeoutMs} ms`,
-        "TimeoutError",
-      );
-      this.#end(attempt, { error, why: "silent" });
-      if (call.hasUndo && this.#interruption === undefined) {
-        this.#late.add(attempt);
-        attempt.cancelTimer = platform.setTimer(MAX_LATE_MS, () => this.#end(attempt, INTERRUPTED));
-      }
-      controller.abort(error);
-    });
+    const endsAt = platform.now() + settings.timeoutMs;
+    attempt.cancelTimer = platform.setTimer(settings.timeoutMs, () => this.#timeOut(attempt, endsAt));
     const step: Step = {
       attempt: call.failures + 1,
       context: this.#deps.context() as AppContext,
@@ -200,6 +194,30 @@ export class Attempts {
     return around
       ? around(run, { name: call.name, isUndo: call.kind === "undo", attempt: step.attempt })
       : run();
+  }
+
+  #timeOut(attempt: Attempt, endsAt: number): void {
+    const { platform, spending } = this.#deps;
+    const { call, clock, controller, settings } = attempt;
+    const leftMs = clock?.leftMs(endsAt, platform.now()) ?? 0;
+    if (leftMs > 0) {
+      attempt.cancelTimer = platform.setTimer(leftMs, () => this.#timeOut(attempt, endsAt));
+      return;
+    }
+    const error = new DOMException(
+      `The step ran longer than its timeout of ${settings.timeoutMs} ms`,
+      "TimeoutError",
+    );
+    const giveUp = (): void => clock && spending?.timedOut(clock, error);
+    this.#end(attempt, { error, why: "silent" });
+    if (call.hasUndo && this.#interruption === undefined) {
+      this.#late.add(attempt);
+      attempt.cancelTimer = platform.setTimer(MAX_LATE_MS, () => {
+        this.#end(attempt, INTERRUPTED);
+        giveUp();
+      });
+    } else giveUp();
+    controller.abort(error);
   }
 
   #end(attempt: Attempt, end: End): void {

@@ -182,7 +182,7 @@ describe("the loop", () => {
       "src/util/async.ts",
       "src/util/linked_list.ts",
       "src/util/numbered_ids.ts",
-      "src/util/semaphore.ts",
+      "src/util/one_at_a_time.ts",
     ]);
   });
 

@@ -14,6 +14,7 @@ import { type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.t
 import { AsyncResource } from "../../platform/shared/async_context.ts";
 import { onlyBindings } from "../../platform/workers/env_context.ts";
 import { workersLimits } from "../../platform/workers/limits.ts";
+import { asBrokerCall } from "../../platform/workers/request_meter.ts";
 import { type InvocationOptions, Invocations } from "../../workers/invocations.ts";
 import { DurableObjectBroker } from "../../workers/objects/broker.ts";
 import type { InvocationContext, ObjectNamespace } from "../../workers/types.ts";
@@ -64,7 +65,7 @@ export function workersHost(
   const invocations = new Serving(options);
   const withPorts: Host["withPorts"] = (work) => {
     const platform = invocations.platform(ctx, "request");
-    return invocations.withBroker(env, platform, (broker) => work({ broker, platform }));
+    return asBrokerCall(() => invocations.withBroker(env, platform, (broker) => work({ broker, platform })));
   };
   const drainNow = (
     given: DrainOptions = {},
@@ -110,7 +111,7 @@ export function workersHost(
     needsWake: () => namespaceOf(settings) === undefined,
     produce(work) {
       shared ??= share();
-      const call = shared.producer.then(work);
+      const call = shared.producer.then((producer) => asBrokerCall(() => work(producer)));
       shared.calls.push(call);
       return call;
     },

@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { FetchInterceptor, RequestMeter } from "../../../src/platform.ts";
+import type { FetchInterceptor, HandlerInterceptor, RequestMeter } from "../../../src/platform.ts";
 import { envContext } from "./env_context.ts";
 import { invocationCount } from "./invocation_requests.ts";
 
@@ -16,8 +16,14 @@ const MAX_CAUSES = 5;
 
 const context = envContext("interceptor");
 
-function currentInterceptor(): FetchInterceptor | undefined {
-  return context?.getStore() as FetchInterceptor | undefined;
+function currentInterceptor(): HandlerInterceptor | undefined {
+  return context?.getStore() as HandlerInterceptor | undefined;
+}
+
+/** Calls `run`. In a handler, its requests are counted, but do not wait behind those of handlers. */
+export function asBrokerCall<T>(run: () => T): T {
+  const toBroker = currentInterceptor()?.toBroker;
+  return toBroker ? requestMeter.intercept(toBroker, run) : run();
 }
 
 const unpatched = globalThis.fetch;

@@ -4,9 +4,11 @@
  * @module
  */
 import { OutOfBudgetError } from "../../errors.ts";
+import type { HandlerRequest } from "../../loop/budget/connections.ts";
 import type { Resource } from "../../loop/budget/planning.ts";
+import type { WaitClock } from "../../loop/budget/wait_clock.ts";
 import type { BudgetView } from "../../loop/views.ts";
-import type { FetchInterceptor, Platform } from "../../platform.ts";
+import type { FetchInterceptor, HandlerInterceptor, Platform } from "../../platform.ts";
 import { outsideHandlers } from "../../util/async.ts";
 
 interface StepCost {
@@ -14,7 +16,10 @@ interface StepCost {
   readonly requests: number;
 }
 
-export type JobBudget = Pick<BudgetView, "requests" | "waiting" | "countStep" | "refusesStep">;
+export type JobBudget = Pick<
+  BudgetView,
+  "requests" | "connections" | "waiting" | "countStep" | "refusesStep"
+>;
 
 interface SpendingJob {
   abort(reason: Error): void;
@@ -31,9 +36,12 @@ export class JobSpending {
   refusal: OutOfBudgetError | undefined;
   /** True if a step was refused before it began, so that no work was cut short. */
   isBetweenSteps = false;
+  /** Sends a request as soon as a connection is free. */
+  readonly request: FetchInterceptor;
   readonly #budget: JobBudget;
   readonly #platform: Platform;
   readonly #job: SpendingJob;
+  readonly #from: HandlerRequest["from"];
   #hadResponse = false;
   #runningSteps = 0;
   /** The number of requests before the newest step. */
@@ -41,10 +49,12 @@ export class JobSpending {
   /** The most that a step of this run has cost. */
   #largestStep: StepCost | undefined;
 
-  constructor(budget: JobBudget, platform: Platform, job: SpendingJob) {
+  constructor(budget: JobBudget, platform: Platform, job: SpendingJob, from?: HandlerRequest["from"]) {
     this.#budget = budget;
     this.#platform = platform;
     this.#job = job;
+    this.#from = from;
+    this.request = this.requestWith(from?.call.clock);
   }
 
   /** @throws {OutOfBudgetError} if no request is left. */
@@ -53,28 +63,58 @@ export class JobSpending {
     this.requests += 1;
   }
 
-  /** Sends a request as soon as a connection is free. */
-  readonly request: FetchInterceptor = async (send, input, init) => {
-    const { connections } = this.#budget.requests;
-    const signal = init?.signal ?? (input instanceof Request ? input.signal : undefined);
-    // The handler may change its URL, headers or body while the request waits.
+  /** Returns `request` for code with a timeout of its own. */
+  requestWith(clock: WaitClock | undefined): FetchInterceptor {
+    const ofHandler: HandlerInterceptor = (...args) => this.#request(clock, true, ...args);
+    ofHandler.toBroker = (...args) => this.#request(clock, false, ...args);
+    return ofHandler;
+  }
+
+  /** Call when a step has timed out. Its requests lose their connections if others need them. */
+  timedOut(clock: WaitClock, timeout: Error): void {
+    clock.timeout = timeout;
+    this.#budget.connections.reclaim();
+  }
+
+  async #request(
+    clock: WaitClock | undefined,
+    needsConnection: boolean,
+    ...[send, input, init]: Parameters<FetchInterceptor>
+  ): Promise<Response> {
+    const platform = this.#platform;
+    let signal = init?.signal ?? (input instanceof Request ? input.signal : undefined);
     let request: Parameters<typeof send> = [input, init];
-    const copy = (): void => {
-      if (request.length > 1) request = [new Request(input, init)];
+    // Unlike `job.fetch`, the global one would keep its connection after a timeout.
+    const controller = clock && needsConnection && platform.requestMeter ? new AbortController() : undefined;
+    if (controller) {
+      signal = signal ? AbortSignal.any([signal, controller.signal]) : controller.signal;
+      const isPlain = !init || Object.getPrototypeOf(init) === Object.prototype;
+      request = isPlain ? [input, { ...init, signal }] : [new Request(input, init), { signal }];
+    }
+    // The handler may change its URL, headers or body while the request waits.
+    const beforeWait = (): void => {
+      if (request.length > 1) request = [new Request(...request)];
     };
-    if (connections.isFull) copy();
+    const timed = clock?.begin(platform.now());
+    const counted = (): Promise<Response> =>
+      this.#send(() => {
+        if (timed) timed.sentAt = platform.now();
+        return send(...request);
+      }, beforeWait);
     // Parallel steps that have begun go first. Otherwise the budget could end before any has finished.
     const isUrgent = this.#runningSteps > 1 && this.#hadResponse;
+    const inLine = { from: this.#from, clock, signal, controller, isUrgent, beforeWait };
     this.inFlight += 1;
     try {
-      return await connections.run(() => this.#send(() => send(...request), copy), signal, isUrgent);
+      return await (needsConnection ? this.#budget.connections.run(inLine, counted) : counted());
     } catch (error) {
       this.#job.callFailed();
       throw error;
     } finally {
       this.inFlight -= 1;
+      if (timed) clock?.end(timed, platform.now());
     }
-  };
+  }
 
   async #send(send: () => Promise<Response>, beforeWait: () => void): Promise<Response> {
     for (

@@ -2,10 +2,12 @@
  * Decides which jobs a drain claims and starts.
  *
  * **A drain finishes what it starts.** A job starts only if the budget covers it and all running jobs, each
- * at the cost of its queue's costliest recent job. The drain's first job always starts.
+ * at the cost of its queue's costliest recent job, leaving out a lone extreme one. The drain's first job always
+ * starts.
  *
  * - time_budget.ts and request_budget.ts know what is left.
  * - job_costs.ts knows what jobs cost.
+ * - connections.ts lets a job start only if it can send its requests.
  * - whole_budget.ts deals with the jobs that were cut short all the same.
  * - waiting.ts limits the wait for jobs that are not due.
  *
@@ -17,9 +19,12 @@ import type { ClaimSize } from "../claim_size.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
 import { NEVER } from "../times.ts";
+import { Connections } from "./connections.ts";
 import { JobCosts } from "./job_costs.ts";
+import { NO_PEAK, type Peak } from "./peak.ts";
 import {
   type BudgetEnd,
+  type DrainKind,
   type DrainLimits,
   jobsCovered,
   jobsThatFit,
@@ -29,7 +34,7 @@ import {
   type Spending,
   type Spent,
 } from "./planning.ts";
-import type { Budget, CutShort, RequestKind } from "./questions.ts";
+import type { Budget, CutShort, RequestKind, Room } from "./questions.ts";
 import type { RenewingPlatform } from "./renewed_limits.ts";
 import { RequestBudget } from "./request_budget.ts";
 import { TimeBudget } from "./time_budget.ts";
@@ -40,6 +45,8 @@ import { WholeBudget } from "./whole_budget.ts";
 const UNKNOWN_REQUESTS = 3;
 /** The processor time that is planned for one step or wait, in milliseconds. */
 const CPU_MS_PER_STEP = 3;
+/** The share of its remaining time for which a lasting drain may wait for a full batch. */
+const BATCH_WAIT_SHARE = 1 / 2;
 
 interface MemoFacts extends Pick<QueueState, "name" | "addsUpkeep" | "upkeep"> {
   readonly claimSize: Pick<ClaimSize, "averageMs" | "prefetch">;
@@ -49,6 +56,7 @@ interface MemoFacts extends Pick<QueueState, "name" | "addsUpkeep" | "upkeep"> {
 export class DrainBudget implements Budget<QueueState> {
   readonly time: TimeBudget;
   readonly requests: RequestBudget;
+  readonly connections: Connections;
   readonly waiting: Waiting;
   readonly whole: WholeBudget;
   readonly queues: QueueState[] = [];
@@ -71,6 +79,7 @@ export class DrainBudget implements Budget<QueueState> {
     this.#spent = spent;
     this.time = new TimeBudget(platform, limits.maxMs, spent.ms);
     this.requests = new RequestBudget(this, platform, broker, limits, spent.requests);
+    this.connections = new Connections(platform);
     this.waiting = new Waiting(limits, this.time);
     this.whole = new WholeBudget(this, limits);
   }
@@ -78,6 +87,7 @@ export class DrainBudget implements Budget<QueueState> {
   add(queue: QueueState, memo: string | undefined): void {
     const limits = { ...this.#limits, maxRequests: this.requests.limit };
     this.#costs.set(queue.name, new JobCosts(memo ?? this.#localMemos.get(queue.name), limits));
+    this.connections.add(queue, this.costsOf(queue).earlier?.requestsPerJob);
     this.queues.push(queue);
   }
 
@@ -99,7 +109,8 @@ export class DrainBudget implements Budget<QueueState> {
   #assertRoomForJob(moreRequests: number): void {
     const { requests, queues } = this;
     const { maxRequests, requestsPerJob = 0 } = this.#limits;
-    const forBroker = requests.renewed ? 0 : requests.assumed + moreRequests + leastRequests(this.isRemote);
+    const forBroker =
+      this.kind === "lasting" ? 0 : requests.assumed + moreRequests + leastRequests(this.isRemote);
     const least = forBroker + requestsPerJob;
     if (maxRequests >= least) return;
     const what = queues.length === 1 ? "a queue" : `${queues.length} queues`;
@@ -117,9 +128,8 @@ export class DrainBudget implements Budget<QueueState> {
     return this.requests.isRemote;
   }
 
-  /** True if the drain must not give up on its broker: no other would start until its handlers have ended. */
-  get outlastsOutages(): boolean {
-    return this.requests.renewed?.isShared === true && this.queues.some(({ calls }) => calls.size > 0);
+  get kind(): DrainKind {
+    return this.requests.renewed === undefined ? "bounded" : "lasting";
   }
 
   /** True if the broker keeps memos. They travel with `exchange`. */
@@ -138,7 +148,7 @@ export class DrainBudget implements Budget<QueueState> {
 
   // --- starts ---
 
-  roomToStart(queue: QueueState, jobs: readonly HeldJob[], now: number): number | BudgetEnd {
+  roomToStart(queue: QueueState, jobs: readonly HeldJob[], now: number): Room {
     const { renewed, isAtLimit } = this.requests;
     if (isAtLimit) return "requests";
     if (this.#isOutOfCpu) return "jobs";
@@ -147,20 +157,19 @@ export class DrainBudget implements Budget<QueueState> {
     if (putOff !== undefined) return putOff;
     const costs = this.costsOf(queue);
     const hidden = costs.hiddenPerJob * jobs.length;
-    if (renewed?.lacks(hidden) && (renewed.ask(hidden) !== undefined || queue.worker.running > 0)) return 0;
+    if (renewed?.lacks(hidden)) {
+      if (renewed.helps(hidden)) return renewed.isAsked ? 0 : "renewLimits";
+      if (queue.worker.running > 0) return 0;
+    }
 
     const byTime = this.#coveredByTime(queue, now);
+    if (byTime === 0) return "time";
+    if (this.connections.room(queue, now) === 0) return 0;
     const room = Math.min(this.whole.holder ? 1 : jobs.length, byTime, this.#coveredByRequests(queue, 0));
     if (room > 0) return room;
-    if (byTime > 0) {
-      if (costs.started === 0 && this.#fitsWithoutGuess(queue, now)) return 1;
-      costs.lackedRequests = true;
-      // The other jobs may take less than planned.
-      if (this.#coveredByRequests(queue, 0, 0) > 0) return 0;
-    }
-    // Other queues must not crowd this one out of every drain.
-    if (costs.started === 0 && costs.lackedRequests) costs.needsWholeBudget = true;
-    return byTime > 0 ? "requests" : "time";
+    if (costs.started === 0 && this.#fitsWithoutGuess(queue, now)) return 1;
+    // The other jobs may take less than planned.
+    return this.#coveredByRequests(queue, 0, 0) > 0 ? 0 : "requests";
   }
 
   /** True if only guesses would cost a queue its turn: at the drain's start, or while no handler fetches. */
@@ -179,8 +188,8 @@ export class DrainBudget implements Budget<QueueState> {
     const { time } = this;
     const leftMs = time.workEndsAt - at;
     if (leftMs <= 0 || leftMs === NEVER) return Math.max(0, leftMs);
-    // A host that renews its limits has one drain at a time, so nothing else would start beside a long job.
-    const runningMs = this.requests.renewed ? 0 : queue.longestCallMs(this.#platform.now());
+    // In a lasting drain, nothing else would ever start beside a long job.
+    const runningMs = this.kind === "lasting" ? NO_PEAK : oldestCallsMs(queue, this.#platform.now());
     const covered = jobsCovered(leftMs, this.costsOf(queue).plannedMs(queue, runningMs));
     return covered || (this.#isBeforeFirstJob || time.isEarly(at) ? 1 : 0);
   }
@@ -234,7 +243,14 @@ export class DrainBudget implements Budget<QueueState> {
 
   // --- claims ---
 
-  roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd {
+  slotsToFill(queue: QueueState, slots: number, now: number): number {
+    // The broker counts a rate at the claim. Jobs that waited here would leave in a burst with later ones.
+    if (this.connections.useOf(queue)?.hasRate) return Math.min(slots, this.connections.room(queue, now));
+    // One job waits for the next free connection. A bounded drain has too few requests for small claims.
+    return this.kind === "lasting" ? Math.min(slots, this.connections.room(queue, now) + 1) : slots;
+  }
+
+  roomFor(queue: QueueState, wanted: number, now: number): Room {
     const { time, requests } = this;
     if (requests.isAtLimit) return "requests";
     if (this.#isOutOfCpu) return "jobs";
@@ -248,7 +264,7 @@ export class DrainBudget implements Budget<QueueState> {
     const limits = { maxMs: time.maxMs, maxRequests: requests.plannedLimit, maxJobs: this.#limits.maxJobs };
     const kept = requests.keptForLeases(queue);
     const room = jobsThatFit(fair, limits, { ms: time.reserveMs, requests: kept }, spent);
-    if (room === "jobs") void requests.renewed?.ask();
+    if (room === "jobs" && requests.renewed?.helps() && !requests.renewed.isAsked) return "renewLimits";
     if (typeof room === "string") return room;
     // A claim is only worth its request if a job can start after it.
     if (this.#coveredByTime(queue, now + spent.roundTripMs) === 0) return "time";
@@ -280,14 +296,18 @@ export class DrainBudget implements Budget<QueueState> {
       held += unfinished + (unansweredClaim?.max ?? 0);
     }
     const { usualRequests, earlier, hiddenPerJob } = this.costsOf(queue);
+    const { concurrency, batchSize, batchWaitMs } = queue.options;
+    // A queue is first measured with one job in each slot, unless its jobs are to wait for a full batch.
+    const fillsBatches =
+      this.kind === "lasting" && batchWaitMs > 0 && queue.claimSize.averageMs === undefined;
     return {
       elapsedMs: now - time.startedAt,
       requests: requests.assumed,
       jobs,
       held,
       heldOfQueue: queue.unfinished + (queue.unansweredClaim?.max ?? 0),
-      slots: queue.options.concurrency,
-      averageMs: queue.claimSize.ownAverageMs,
+      slots: fillsBatches ? concurrency * batchSize : concurrency,
+      averageMs: this.costsOf(queue).usualMs(queue),
       requestsPerJob: usualRequests,
       earlier: earlier && { ...earlier, requestsPerJob: earlier.requestsPerJob + hiddenPerJob },
       roundTripMs: queue.claimSize.roundTripMs ?? time.requestMs,
@@ -329,6 +349,18 @@ export class DrainBudget implements Budget<QueueState> {
     return this.waiting.nextPollAt(queue, emptyPolls, now);
   }
 
+  recheckAt(queue: QueueState, now: number): number {
+    return this.connections.recheckAt(queue, now);
+  }
+
+  lacksConnection(queue: QueueState): boolean {
+    return this.connections.room(queue, this.#platform.now()) === 0;
+  }
+
+  maxBatchWaitMs(now: number): number {
+    return this.kind === "lasting" ? (this.time.workEndsAt - now) * BATCH_WAIT_SHARE : 0;
+  }
+
   affords(request: RequestKind, queue: QueueState): boolean {
     return this.requests.affords(request, queue);
   }
@@ -341,7 +373,21 @@ export class DrainBudget implements Budget<QueueState> {
     return this.requests.leastPauseMs(queue, now);
   }
 
-  // --- learning from claims and calls ---
+  // --- the loop's verbs ---
+
+  renewLimits(): void {
+    void this.requests.renewed?.ask();
+  }
+
+  usedUp(queue: QueueState, why: BudgetEnd, now: number): void {
+    const job = queue.lastChances[0] ?? queue.waiting[0];
+    if (job === undefined || why === "jobs" || this.requests.isAtLimit) return;
+    const costs = this.costsOf(queue);
+    const putOff = this.whole.putsOff(queue, job, now);
+    // Other queues must not crowd this one out of every drain.
+    const isCrowdedOut = costs.started === 0 && (why === "requests" || costs.lackedRequests);
+    if (putOff === undefined ? isCrowdedOut : putOff === "requests") costs.needsWholeBudget = true;
+  }
 
   claimed(queue: QueueState, deliveries: readonly Delivery[]): void {
     this.#claims += 1;
@@ -349,13 +395,20 @@ export class DrainBudget implements Budget<QueueState> {
     if (this.#claims === 1 && this.#isFirstDrain) this.time.firstClaimed();
     const costs = this.costsOf(queue);
     if (deliveries.length === 0) this.whole.release(queue);
-    if (!this.isRemote || this.requests.renewed || this.#platform.requestMeter === undefined) return;
+    else if (costs.started === 0) {
+      this.whole.claimed(queue);
+      const hasTime = this.#coveredByTime(queue, this.#platform.now()) > 0;
+      costs.lackedRequests ||= hasTime && this.#coveredByRequests(queue, 0) === 0;
+    }
+    if (!this.isRemote || this.kind === "lasting" || this.#platform.requestMeter === undefined) return;
     // A drain that the platform cut off could store nothing. Its jobs are the only sign of that.
     for (const { suspect, attempt } of deliveries)
       if (suspect) costs.assumeHidden(Math.max(attempt, 2 * (costs.earlier?.hiddenPerJob ?? 0)));
   }
 
-  started(queue: QueueState, { held }: HandlerCall): void {
+  started(queue: QueueState, call: HandlerCall): void {
+    const { held } = call;
+    this.connections.started(queue, call);
     const costs = this.costsOf(queue);
     costs.started += held.length;
     this.startedJobs += held.length;
@@ -365,11 +418,14 @@ export class DrainBudget implements Budget<QueueState> {
   ran(queue: QueueState, call: HandlerCall, wasRefused: boolean, cutShort?: CutShort): string | undefined {
     const { renewed } = this.requests;
     const wasChosen = this.whole.release(queue);
-    this.costsOf(queue).record(call, this.#platform.now() - call.startedAt, cutShort !== undefined);
+    const now = this.#platform.now();
+    this.costsOf(queue).record(call, now - call.startedAt, cutShort !== undefined);
+    this.connections.useOf(queue)?.ended(call, now);
+    if (call.clock?.timeout) this.connections.reclaim();
     this.endedCalls += 1;
     renewed?.spend(0);
     // The queue takes no more jobs until the renewal.
-    if (queue.worker.running > 0 && wasRefused) void renewed?.ask();
+    if (queue.worker.running > 0 && wasRefused) this.renewLimits();
     if (cutShort === undefined) return undefined;
     // Other queues use requests even if their claims have not returned yet.
     const isOnlyClaim = this.#claims === 1 && this.queues.length === 1;
@@ -402,4 +458,10 @@ export class DrainBudget implements Budget<QueueState> {
     const isBehind = this.isRemote && queue.addsUpkeep && (queue.upkeep?.isBusy || queue.upkeep?.isCutShort);
     return costs.memo({ averageMs: costs.batchedMs ?? averageMs ?? 0, prefetch: isBehind ? 1 : prefetch });
   }
+}
+
+function oldestCallsMs(queue: QueueState, now: number): Peak {
+  const oldest = queue.calls.find(() => true);
+  const second = queue.calls.find((call) => call !== oldest);
+  return [now - (oldest?.startedAt ?? now), now - (second?.startedAt ?? now)];
 }

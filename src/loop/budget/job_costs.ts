@@ -2,7 +2,8 @@
  * Learns what the jobs of one queue cost, in time and in requests, and passes that on to the next drain.
  *
  * Claims are sized by the usual job. Starts are planned with the costliest recent one, which may still be
- * running. The first jobs to end are the cheapest, so a guess stands in until enough of them have ended.
+ * running. A lone extreme one is left out (peak.ts). The first jobs to end are the cheapest, so a guess stands
+ * in until enough of them have ended.
  *
  * Some requests are hidden from a drain, such as chains of redirects and calls of bindings. They only show
  * when the platform refuses a request although the budget has room. The drain then assumes more of them per
@@ -15,6 +16,7 @@ import type { Measured } from "../claim_size.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall } from "../records.ts";
 import { fromMemo, type Memo, toMemo, turnIn, withTurn } from "./memo.ts";
+import { hasLoneExtreme, joinPeaks, NO_PEAK, type Peak } from "./peak.ts";
 import type { CallCost, DrainLimits } from "./planning.ts";
 
 /** The weight of the newest job in the average. */
@@ -30,6 +32,8 @@ const GUESS = { requests: 8, share: 1 / 6, jobs: 16, earlierJobs: 10 } as const;
 const PEAK_SHARE = { job: 1 / 2, batch: 1 / 5 } as const;
 /** The share of an earlier drain's costliest call that is kept, so that an extreme one is forgotten. */
 const PEAK_KEPT = { perJob: 0.99, leastPerDrain: 0.8 } as const;
+/** A job can be told to be a lone extreme once this many have ended. */
+const JOBS_TO_COMPARE = 4;
 /** A batch shows only the average time of its jobs. The next one may have slower ones. */
 const BATCH_SLOWDOWN = 1.5;
 
@@ -51,15 +55,18 @@ export class JobCosts {
   readonly #turn: number[] | undefined;
   /** The moving average of a job's requests in this drain. Undefined before the first has ended. */
   #average: number | undefined;
-  /** The most that an ended call has cost in this drain. */
-  readonly #peak = { ms: 0, requests: 0 };
-  /** The same for each job of a call. No batch can shrink below one job. */
+  /** The costliest calls that have ended in this drain, and in earlier ones. */
+  readonly #peak = { ms: NO_PEAK, requests: NO_PEAK };
+  readonly #earlierPeak: { readonly ms: Peak; readonly requests: Peak };
+  /** The most that a call of this drain has cost for each of its jobs. No batch can shrink below one job. */
   readonly #peakPerJob = { ms: 0, requests: 0 };
 
   constructor(memo: string | undefined, limits: DrainLimits) {
     this.#limits = limits;
     this.earlier = fromMemo(memo);
     this.#turn = turnIn(memo);
+    const { peak = { ms: 0, requests: 0 }, second = peak } = this.earlier ?? {};
+    this.#earlierPeak = { ms: [peak.ms, second.ms], requests: [peak.requests, second.requests] };
     const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN.kept;
     this.hiddenPerJob = limits.requestsPerJob ?? (hidden < HIDDEN.least ? 0 : hidden);
     this.needsWholeBudget = this.earlier?.needsWholeBudget ?? false;
@@ -70,16 +77,31 @@ export class JobCosts {
     return this.#average === undefined ? undefined : this.#average + this.hiddenPerJob;
   }
 
+  /** Returns the time of a usual job in this drain, in milliseconds. A lone extreme one distorts the average. */
+  usualMs(queue: QueueState): number | undefined {
+    const { ownAverageMs } = queue.claimSize;
+    const costliest = this.#costliest(queue, "ms");
+    return ownAverageMs && costliest < this.#peak.ms[0] ? Math.min(ownAverageMs, costliest) : ownAverageMs;
+  }
+
+  /** Returns the cost of the costliest recent call, leaving out a lone extreme job. */
+  #costliest({ options }: QueueState, unit: "ms" | "requests", running: Peak = NO_PEAK): number {
+    const peak = joinPeaks(joinPeaks(this.#peak[unit], this.#earlierPeak[unit]), running);
+    const canCompare = options.batchSize === 1 && this.#knownJobs >= JOBS_TO_COMPARE;
+    const limit = unit === "ms" ? this.#limits.maxMs : this.#limits.maxRequests;
+    return canCompare && hasLoneExtreme(peak, limit) ? peak[1] : peak[0];
+  }
+
   /**
    * Returns the time to plan for a call, in milliseconds.
    *
-   * @param runningMs How long the queue's oldest call has been running.
+   * @param runningMs How long the queue's two oldest calls have been running.
    */
-  plannedMs(queue: QueueState, runningMs: number): CallCost {
-    const peak = Math.max(this.#peak.ms, this.earlier?.peak?.ms ?? 0, runningMs);
-    const { ownAverageMs } = queue.claimSize;
+  plannedMs(queue: QueueState, runningMs: Peak): CallCost {
+    const peak = this.#costliest(queue, "ms", runningMs);
+    const ownAverageMs = this.usualMs(queue);
     const { maxMs } = this.#limits;
-    const jobMs = Math.min(this.#peakPerJob.ms, maxMs * PEAK_SHARE.job);
+    const jobMs = Math.min(this.#peakPerJob.ms, peak, maxMs * PEAK_SHARE.job);
     return {
       first: Math.max(ownAverageMs ?? 0, jobMs, capped(peak, maxMs, queue)),
       further: BATCH_SLOWDOWN * (this.batchedMs ?? ownAverageMs ?? this.earlier?.averageMs ?? 0),
@@ -89,13 +111,13 @@ export class JobCosts {
   /** Returns the requests to plan for a call, without hidden ones. */
   plannedRequests(queue: QueueState, maxGuess: number = GUESS.requests): CallCost {
     const { maxRequests } = this.#limits;
-    let peak = Math.max(this.#peak.requests, Math.round(this.earlier?.peak?.requests ?? 0));
+    let peak = Math.round(this.#costliest(queue, "requests"));
     for (const { requests } of queue.calls.all()) peak = Math.max(peak, requests);
     const known = this.#knownJobs;
     // A handler that has never made a request needs no guess.
     const doubt = peak === 0 && known > 0 ? 0 : 1 - known / GUESS.jobs;
     const guess = Math.floor(Math.min(maxGuess, maxRequests * GUESS.share) * doubt);
-    const perJob = Math.min(this.#peakPerJob.requests, maxRequests * PEAK_SHARE.job);
+    const perJob = Math.min(this.#peakPerJob.requests, peak, maxRequests * PEAK_SHARE.job);
     const further = Math.max(guess, perJob, this.#average ?? this.earlier?.requestsPerJob ?? 0);
     return { first: Math.max(further, capped(peak, maxRequests, queue)), further };
   }
@@ -127,8 +149,8 @@ export class JobCosts {
     const known = this.#average ?? each;
     // If a job needs more requests than those before it, plan with its full number.
     this.#average = Math.max(each, known + WEIGHT * (each - known));
-    this.#peak.ms = Math.max(this.#peak.ms, ms);
-    this.#peak.requests = Math.max(this.#peak.requests, requests);
+    this.#peak.ms = joinPeaks(this.#peak.ms, [ms, 0]);
+    this.#peak.requests = joinPeaks(this.#peak.requests, [requests, 0]);
     this.#peakPerJob.ms = Math.max(this.#peakPerJob.ms, ms / held.length);
     this.#peakPerJob.requests = Math.max(this.#peakPerJob.requests, each);
     if (!wasCutShort) this.finished += held.length;
@@ -151,14 +173,17 @@ export class JobCosts {
     const { maxMs, maxRequests, requestsPerJob: declared } = this.#limits;
     const share = Math.max(PEAK_KEPT.leastPerDrain, PEAK_KEPT.perJob ** this.finished);
     const kept = (cost: number, limit: number): number => Math.min(cost, limit * PEAK_SHARE.job) * share;
-    const peak = {
-      ms: Math.max(this.#peak.ms, kept(earlier?.peak?.ms ?? 0, maxMs)),
-      requests: Math.max(this.#peak.requests, kept(earlier?.peak?.requests ?? 0, maxRequests)),
-      jobs: Math.min(GUESS.earlierJobs, this.#knownJobs),
+    const next = (unit: "ms" | "requests", limit: number): Peak => {
+      const [most, second] = this.#earlierPeak[unit];
+      return joinPeaks(this.#peak[unit], [kept(most, limit), kept(second, limit)]);
     };
+    const [ms, requests] = [next("ms", maxMs), next("requests", maxRequests)];
+    const peak = { ms: ms[0], requests: requests[0], jobs: Math.min(GUESS.earlierJobs, this.#knownJobs) };
+    const hasLone = hasLoneExtreme(ms, maxMs) || hasLoneExtreme(requests, maxRequests);
+    const second = hasLone ? { ms: ms[1], requests: requests[1] } : undefined;
     const hiddenPerJob = declared === undefined ? this.hiddenPerJob : 0;
     return withTurn(
-      toMemo({ ...measured, requestsPerJob, hiddenPerJob, needsWholeBudget, peak }),
+      toMemo({ ...measured, requestsPerJob, hiddenPerJob, needsWholeBudget, peak, second }),
       this.#turn,
     );
   }

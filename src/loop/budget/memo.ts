@@ -13,19 +13,22 @@ export interface Memo extends Measured {
   readonly needsWholeBudget?: boolean;
   /** The costliest recent handler call, and the number of jobs that it was chosen from. */
   readonly peak?: { readonly ms: number; readonly requests: number; readonly jobs: number };
+  /** The next costliest call. Only set if `peak` may be a lone extreme. */
+  readonly second?: { readonly ms: number; readonly requests: number } | undefined;
 }
 
 const MEMO =
-  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?$/;
+  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?$/;
 const TURN = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
 
 /** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
 export function toMemo(memo: Memo): string {
-  const { averageMs, prefetch, requestsPerJob, hiddenPerJob, needsWholeBudget, peak } = memo;
+  const { averageMs, prefetch, requestsPerJob, hiddenPerJob, needsWholeBudget, peak, second } = memo;
   let text = `1 averageMs=${averageMs.toFixed(3)} prefetch=${prefetch} requestsPerJob=${requestsPerJob.toFixed(3)}`;
   if (hiddenPerJob) text += ` hidden=${hiddenPerJob.toFixed(3)}`;
   if (needsWholeBudget) text += " whole";
   if (peak) text += ` peak=${Math.floor(peak.ms)},${peak.requests.toFixed(2)},${peak.jobs}`;
+  if (second) text += ` second=${Math.floor(second.ms)},${second.requests.toFixed(2)}`;
   return text;
 }
 
@@ -44,6 +47,7 @@ export function fromMemo(memo = ""): Memo | undefined {
     ...(match[6] !== undefined && {
       peak: { ms: Number(match[6]), requests: Number(match[7]), jobs: Number(match[8]) },
     }),
+    ...(match[9] !== undefined && { second: { ms: Number(match[9]), requests: Number(match[10]) } }),
   };
 }
 

@@ -5,6 +5,13 @@
  */
 import { LATE_RENEWAL_SHARE } from "../lease_times.ts";
 
+/**
+ * - `bounded`: a cron's drain. It ends with its budget, and may leave work to the next one.
+ * - `lasting`: an object's drain. Its host renews its limits (renewed_limits.ts), so it goes on while any queue
+ *   has work. No other drain starts meanwhile, so it must leave nothing to a next one.
+ */
+export type DrainKind = "bounded" | "lasting";
+
 /** A part of the budget that can run out while a job runs. */
 export type Resource = "time" | "requests";
 
@@ -169,7 +176,7 @@ export function jobsCovered(left: number, { first, further }: CallCost): number 
 }
 
 function jobsByTime({ maxMs }: BudgetLimits, reserve: BudgetReserve, spent: Spending): number {
-  const { slots, averageMs, earlier, held, heldOfQueue } = spent;
+  const { slots, averageMs, earlier, heldOfQueue } = spent;
   const leftMs = maxMs - reserve.ms - spent.elapsedMs - spent.roundTripMs;
   if (leftMs <= 0) return 0;
   if (leftMs === Number.POSITIVE_INFINITY) return leftMs;
@@ -178,7 +185,7 @@ function jobsByTime({ maxMs }: BudgetLimits, reserve: BudgetReserve, spent: Spen
   if (expectedMs === undefined) return slots - heldOfQueue;
   return Math.max(
     firstJob(averageMs, heldOfQueue),
-    Math.floor((leftMs / Math.max(expectedMs, 0.01)) * slots) - held,
+    Math.floor((leftMs / Math.max(expectedMs, 0.01)) * slots) - heldOfQueue,
   );
 }
 

@@ -5,7 +5,7 @@
  */
 import type { Delivery } from "../../broker.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
-import type { BudgetEnd, Resource } from "./planning.ts";
+import type { BudgetEnd, DrainKind, Resource } from "./planning.ts";
 
 /**
  * The uses of a drain's requests. Each has to leave enough for those below it.
@@ -18,14 +18,30 @@ import type { BudgetEnd, Resource } from "./planning.ts";
  */
 export type RequestKind = "claim" | "optional" | "work" | "renewal" | "verdicts";
 
+/**
+ * A number of jobs, which is 0 if they have to wait. Or what is used up. Or `renewLimits` if the host has to be
+ * asked for that first.
+ */
+export type Room = number | BudgetEnd | "renewLimits";
+
 /** `DrainBudget` answers these for a `QueueState`. A worker has no budget. */
 export interface Budget<Queue> {
-  /** Call for each new queue, with the memo that the broker has for it. */
-  add(queue: Queue, memo: string | undefined): void;
-  /** Returns how many of the `wanted` jobs a claim may ask for: 0 if it has to wait, or what is used up. */
-  roomFor(queue: Queue, wanted: number, now: number): number | BudgetEnd;
-  /** Returns how many of these jobs may start in one call: 0 if they have to wait, or what is used up. */
-  roomToStart(queue: Queue, jobs: readonly HeldJob[], now: number): number | BudgetEnd;
+  readonly kind: DrainKind;
+
+  // --- questions, which change nothing ---
+
+  /** Returns how many of these slots a claim should fill. With 0, it has to wait. */
+  slotsToFill(queue: Queue, slots: number, now: number): number;
+  /** Returns how many of the `wanted` jobs a claim may ask for. */
+  roomFor(queue: Queue, wanted: number, now: number): Room;
+  /** Returns how many of these jobs may start in one call. */
+  roomToStart(queue: Queue, jobs: readonly HeldJob[], now: number): Room;
+  /** Returns when to ask for room again, if nothing happens until then. */
+  recheckAt(queue: Queue, now: number): number;
+  /** True if no connection is free for another job of this queue. */
+  lacksConnection(queue: Queue): boolean;
+  /** Returns how long jobs may wait for a full batch, in milliseconds. */
+  maxBatchWaitMs(now: number): number;
   /** True if requests are left for this. */
   affords(request: RequestKind, queue: Queue): boolean;
   /** True if the leases of a queue have to be renewed late, to save requests. */
@@ -36,6 +52,17 @@ export interface Budget<Queue> {
   nextPollAt(queue: Queue, emptyPolls: number, now: number): number;
   /** True if the drain goes on for a job of this queue that is not due yet. */
   waitsFor(queue: Queue): boolean;
+  /** Returns a text to keep with the queue for the next drain. */
+  memo(queue: Queue): string | undefined;
+
+  // --- verbs ---
+
+  /** Call for each new queue, with the memo that the broker has for it. */
+  add(queue: Queue, memo: string | undefined): void;
+  /** Asks the host of a lasting drain for new limits. */
+  renewLimits(): void;
+  /** Call before a queue stops taking jobs, because this is used up. */
+  usedUp(queue: Queue, why: BudgetEnd, now: number): void;
   /** Call when a claim has returned. */
   claimed(queue: Queue, deliveries: readonly Delivery[]): void;
   started(queue: Queue, call: HandlerCall): void;
@@ -46,8 +73,6 @@ export interface Budget<Queue> {
    * @param wasRefused True if the budget refused it a request or a step.
    */
   ran(queue: Queue, call: HandlerCall, wasRefused: boolean, cutShort?: CutShort): string | undefined;
-  /** Returns a text to keep with the queue for the next drain. */
-  memo(queue: Queue): string | undefined;
 }
 
 /** Describes a call that the end of the budget interrupted before it had saved any work. */

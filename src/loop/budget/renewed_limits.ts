@@ -1,5 +1,5 @@
 /**
- * The limits of a host that can renew them during a drain, as a Durable Object does with each event.
+ * The limits of a lasting drain. Its host renews them, as a Durable Object does with each event.
  *
  * Such a drain does not end for lack of requests. A handler's request waits for the renewal. So does the
  * start of a job with hidden requests (job_costs.ts), because those cannot be held back.
@@ -35,6 +35,8 @@ const MAX_REFUSALS = 3;
 export class RenewedLimits {
   /** The jobs that were claimed before the last renewal. */
   earlierJobs = 0;
+  /** True while the drain waits for a renewal that it has asked for. */
+  isAsked = false;
   readonly #host: LimitRenewal;
   readonly #maxRequests: number;
   /** The requests since the last renewal, with the hidden ones of running jobs. */
@@ -82,9 +84,15 @@ export class RenewedLimits {
     return this.#isRefused || this.#exceeds(this.#host.shared?.used ?? this.#used, requests);
   }
 
-  /** Asks for a renewal. Returns undefined if that would make no room, not even for these requests. */
-  ask(requests: number = Number.POSITIVE_INFINITY): Promise<void> | undefined {
-    return this.#hasSpent || !this.#exceeds(this.#used, requests) ? this.#host.renew() : undefined;
+  /** False if a renewal would make no room, not even for these requests. */
+  helps(requests: number = Number.POSITIVE_INFINITY): boolean {
+    return this.#hasSpent || !this.#exceeds(this.#used, requests);
+  }
+
+  /** Asks for a renewal. Resolves when it has come. */
+  ask(): Promise<void> {
+    this.isAsked = true;
+    return this.#host.renew();
   }
 
   #exceeds(used: number, requests: number): boolean {
@@ -93,6 +101,7 @@ export class RenewedLimits {
 
   renewed(queues: readonly QueueState[], costsOf: (queue: QueueState) => JobCosts): void {
     this.#used = 0;
+    this.isAsked = false;
     this.earlierJobs = 0;
     this.#hasSpent = false;
     this.#isRefused = false;

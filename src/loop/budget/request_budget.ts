@@ -5,7 +5,7 @@
  * @module
  */
 import type { Broker } from "../../broker.ts";
-import { Semaphore } from "../../util/semaphore.ts";
+import { OneAtATime } from "../../util/one_at_a_time.ts";
 import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
 import { OUTAGE_MS } from "../outage.ts";
 import type { QueueState } from "../queue_state.ts";
@@ -35,15 +35,13 @@ export class RequestBudget {
   isAtLimit = false;
   /** True once the last verdicts are sent. Their reserve is free then. */
   isSettled = false;
-  /** Set while the host keeps the drain going by renewing its limits. That is no renewal of a lease. */
+  /** The limits of a lasting drain. It becomes a bounded one if renewing them does not help. */
   renewed: RenewedLimits | undefined;
-  /** The connections that handlers may use at a time. */
-  readonly connections: Semaphore;
   /**
    * Queues take turns with their upkeep. Side by side, each could use up its share before it achieves
    * anything.
    */
-  readonly upkeepTurns = new Semaphore(1);
+  readonly upkeepTurns = new OneAtATime();
   readonly #drain: DrainFacts;
   readonly #platform: RenewingPlatform;
   readonly #broker: Broker;
@@ -71,8 +69,6 @@ export class RequestBudget {
     limits: DrainLimits,
     spent: number,
   ) {
-    // One connection stays free, so that leases can be renewed.
-    this.connections = new Semaphore(Math.max(1, platform.limits.connections - 1));
     this.#drain = drain;
     this.#platform = platform;
     this.#broker = broker;
@@ -314,7 +310,7 @@ export class RequestBudget {
   untilFetchFits(): Promise<void> | undefined {
     // Each request in flight may still be redirected.
     const margin = this.#wasRedirected ? this.#platform.limits.connections - 1 : 0;
-    return this.renewed?.lacks(1 + margin) ? this.renewed.ask(1 + margin) : undefined;
+    return this.renewed?.lacks(1 + margin) && this.renewed.helps(1 + margin) ? this.renewed.ask() : undefined;
   }
 
   /** Counts a request of a handler, unless the broker does. Returns false if there is none left for it. */

@@ -52,20 +52,26 @@ export class WholeBudget {
     if (needy.length > 0) this.#chosen = needy[Math.floor(random() * needy.length)];
   }
 
+  /** Call after a claim. The drain's first job gets the whole budget if it has lacked requests before. */
+  claimed(queue: QueueState): void {
+    const first = queue.lastChances[0] ?? queue.waiting[0];
+    if (first?.traits.overrun?.afterRequests && this.#drain.startedJobs === 0)
+      this.#chosen = this.holder ?? queue;
+  }
+
   /**
    * Returns what is too scarce for a job that an earlier drain cut short. Released, that job is the first of
-   * the next drain. If it is the first of this one, and has lacked requests, it gets the whole budget.
+   * the next drain.
    */
   putsOff(queue: QueueState, { traits }: HeldJob, now: number): Resource | undefined {
     if (traits.overrun === undefined) return undefined;
     const { afterMs, afterRequests } = traits.overrun;
-    const { time, requests, startedJobs } = this.#drain;
+    const { time, requests } = this.#drain;
     if (time.workEndsAt - now < 2 * afterMs && !time.isEarly(now)) return "time";
-    if (afterRequests > 0 && startedJobs === 0) this.#chosen = queue;
     const needsRenewals = afterMs > queue.limits.leaseMs && requests.paysForCalls;
-    if (this.holder === queue || !(needsRenewals || requests.spare < 2 * afterRequests)) return undefined;
-    this.#drain.costsOf(queue).needsWholeBudget = true;
-    return "requests";
+    return this.holder !== queue && (needsRenewals || requests.spare < 2 * afterRequests)
+      ? "requests"
+      : undefined;
   }
 
   /** The queue whose first job has the whole budget. Nothing else is claimed until that job has ended. */

@@ -11,7 +11,7 @@ import { OUTAGE_MS } from "../../loop/outage.ts";
 import type { BudgetView } from "../../loop/views.ts";
 import type { Platform } from "../../platform.ts";
 import { sleep } from "../../util/async.ts";
-import { Semaphore } from "../../util/semaphore.ts";
+import { OneAtATime } from "../../util/one_at_a_time.ts";
 
 /** The first pause, in milliseconds. Each later one is about as long as the outage so far. */
 const FIRST_PAUSE_MS = 200;
@@ -27,7 +27,7 @@ export class OpeningRetries {
   /** The requests that the retries have taken. */
   requests = 0;
   readonly #deps: OpeningDeps;
-  readonly #turns = new Semaphore(1);
+  readonly #turns = new OneAtATime();
   #isClosed = false;
   #endPause: (() => void) | undefined;
 
@@ -40,7 +40,7 @@ export class OpeningRetries {
     try {
       return await open().catch((error: unknown) => {
         if (!this.#mayPass(error)) throw error;
-        return this.#turns.run(() => this.#repeat(open, error), undefined, false);
+        return this.#turns.run(() => this.#repeat(open, error));
       });
     } catch (error) {
       this.close();
@@ -60,7 +60,7 @@ export class OpeningRetries {
     const since = platform.now();
     let error = firstError;
     for (let lastedMs = 0; this.#mayPass(error); lastedMs = platform.now() - since) {
-      const leftMs = budget.outlastsOutages ? OUTAGE_MS : OUTAGE_MS - lastedMs;
+      const leftMs = OUTAGE_MS - lastedMs;
       if (leftMs <= 0) break;
       const jitteredMs = Math.max(FIRST_PAUSE_MS, lastedMs) * (0.5 + platform.random());
       const pauseMs = Math.ceil(Math.min(jitteredMs, leftMs));

@@ -12,7 +12,7 @@ import type { WorkerQueue } from "../../define/worker.ts";
 import { turnIn, withTurn } from "../../loop/budget/memo.ts";
 import { NEVER } from "../../loop/times.ts";
 import type { BudgetView, QueueView } from "../../loop/views.ts";
-import { withDeadline } from "../../util/async.ts";
+import { asError, brokerBackoffMs, withDeadline } from "../../util/async.ts";
 import { openQueue, type WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
 
@@ -33,8 +33,11 @@ export class Turns {
   /** The queue whose memo has the turn. */
   #keeper: BrokerQueue | undefined;
   isOpening = false;
-  /** The first error of `openNext`. The other queues go on. */
-  failure: unknown;
+  /** The queues that `openNext` could not open. The others go on, and a lasting drain tries these again. */
+  readonly #failed = new Map<
+    WorkerQueue,
+    { readonly error: unknown; readonly tries: number; readonly retryAt: number }
+  >();
 
   /** @param unopened The queues to open. They are removed from this list, and the caller may add more. */
   constructor(deps: TurnsDeps, loop: WorkerLoop, unopened: WorkerQueue[]) {
@@ -76,9 +79,22 @@ export class Turns {
     return first.includes(queues[0] as WorkerQueue) ? budget.requests.setAside : 0;
   }
 
+  /** The error of the first queue that could not be opened. */
+  get failure(): unknown {
+    return this.#failed.values().next().value?.error;
+  }
+
+  get #next(): WorkerQueue | undefined {
+    if (this.#unopened.length > 0 || this.#failed.size === 0) return this.#unopened[0];
+    const { budget, platform } = this.#deps;
+    // Without other work the drain ends, and its host starts the next one.
+    if (budget.kind === "bounded" || !this.#loop.state.hasWork) return undefined;
+    return [...this.#failed].find(([, { retryAt }]) => retryAt <= platform.now())?.[0];
+  }
+
   /** True if another queue can be opened now. */
   get hasRoom(): boolean {
-    const [next] = this.#unopened;
+    const next = this.#next;
     return (
       next !== undefined && !this.isOpening && this.#deps.budget.hasRoomForQueue(this.#requestsToOpen(next))
     );
@@ -87,16 +103,33 @@ export class Turns {
   /** Opens the next queue, and lets the loop claim from it. Never rejects. */
   async openNext(): Promise<void> {
     const { budget } = this.#deps;
-    const next = this.#unopened.shift() as WorkerQueue;
+    const next = this.#unopened.shift() ?? (this.#next as WorkerQueue);
     const requests = this.#requestsToOpen(next);
     this.isOpening = true;
     try {
       await budget.requests.withSetAside(requests, () => this.#loop.open([next], this.#keeper));
+      this.#failed.delete(next);
     } catch (error) {
-      if (this.#loop.state.phase === "running") this.failure ??= error;
+      if (this.#loop.state.phase === "running") this.#openingFailed(next, error);
     }
     this.isOpening = false;
     this.#loop.poll([next.handler.queue.name]);
+  }
+
+  #openingFailed(queue: WorkerQueue, error: unknown): void {
+    const { budget, platform, events } = this.#deps;
+    const tries = (this.#failed.get(queue)?.tries ?? 0) + 1;
+    const retryInMs = brokerBackoffMs(tries, platform.random());
+    this.#failed.set(queue, { error, tries, retryAt: platform.now() + retryInMs });
+    // A bounded drain soon throws the error.
+    if (budget.kind === "lasting")
+      events.emit({
+        type: "brokerError",
+        queue: queue.handler.queue.name,
+        verb: "open",
+        error: asError(error),
+        retryInMs,
+      });
   }
 
   #requestsToOpen({ handler }: WorkerQueue): number {

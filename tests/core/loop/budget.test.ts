@@ -54,7 +54,9 @@ describe("a drain's budget", () => {
   test("a known queue claims as many jobs as fit, less those it holds", () => {
     const known = { ...fresh, averageMs: 100, roundTripMs: 50, requestsPerJob: 2 };
     expect(jobsThatFit(99, { ...none, maxMs: 1_000 }, nothingKept, known)).toBe(19);
-    expect(jobsThatFit(99, { ...none, maxMs: 1_000 }, nothingKept, { ...known, held: 5 })).toBe(14);
+    expect(jobsThatFit(99, { ...none, maxMs: 1_000 }, nothingKept, { ...known, held: 5 })).toBe(19);
+    const holding = { ...known, held: 5, heldOfQueue: 5 };
+    expect(jobsThatFit(99, { ...none, maxMs: 1_000 }, nothingKept, holding)).toBe(14);
     expect(jobsThatFit(99, { ...none, maxRequests: 21 }, nothingKept, known)).toBe(10);
     expect(jobsThatFit(99, { ...none, maxJobs: 3 }, nothingKept, known)).toBe(3);
   });

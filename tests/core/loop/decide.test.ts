@@ -129,6 +129,10 @@ const CLAIM: Claim = {
 /** Returns a drain's budget that allows everything, except for the given limits. */
 function budget(of: Partial<Budget<QueueState>> = {}): Budget<QueueState> {
   return {
+    kind: "bounded",
+    slotsToFill: (_, slots) => slots,
+    recheckAt: () => NEVER,
+    maxBatchWaitMs: () => 0,
     roomFor: (_, wanted) => wanted,
     roomToStart: (_, jobs) => jobs.length,
     leastPauseMs: () => 0,

@@ -64,7 +64,7 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
   test.each([
     ["time", { maxMs: 50_000 }, (world, _, cost) => world.platform.sleep(1_000 * cost)],
     ["requests", { maxRequests: 50 }, (_, job, cost) => call(job, cost)],
-  ])("one job that takes nearly all %s slows only the next drains", async (_, budget, spend) => {
+  ])("one job that takes nearly all %s hardly slows the next drains", async (_, budget, spend) => {
     const endedAfter = async (firstCost) => {
       const world = newWorld(broker);
       await world.add(1_000);
@@ -72,8 +72,8 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
       return (await crons(world, [work], budget, 18)).reports.map(({ acked }) => acked);
     };
     const [usual, slowed] = [await endedAfter(1), await endedAfter(40)];
-    // Half of the budget is held back, and the claims have to grow again.
-    expect(slowed[1]).toBeWithin(usual[1] / 4, usual[1]);
+    // That job had the first drain to itself, so the claims begin to grow one drain later.
+    for (const cron of [1, 2, 3]) expect(slowed[cron]).toBeGreaterThanOrEqual(0.85 * usual[cron - 1]);
     expect(slowed.at(-1)).toBe(usual.at(-1));
   });
 
