@@ -63,7 +63,10 @@ export const FEATURES: Record<string, Features> = {
 };
 
 /** Two queues in an empty Redis. */
-export async function newWorld(upstash: UpstashModel, { rules, options, isIndexed, hasRuns }: Features) {
+export async function newWorld(
+  upstash: Pick<UpstashModel, "connect" | "send">,
+  { rules, options, isIndexed, hasRuns }: Features,
+) {
   await upstash.send("FLUSHALL");
   const broker = upstash.connect({
     sources: { main: { list: "source" } },

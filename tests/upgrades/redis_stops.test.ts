@@ -1,5 +1,5 @@
 // needs: history, redis
-/** Stopped scripts beside the workers of 0.6.0, and the repair of what its own stopped scripts left. */
+/** Stopped scripts beside the workers of 0.6.0, and the repair of what those of 0.6.0 and 0.7.0 left. */
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { ACK, drain, ids, job, leaseId, ofKey, put, settle, take } from "../../adapters/conformance/steps.ts";
@@ -18,9 +18,12 @@ const redis = redisForFile();
 const upstash = upstashForFile(redis);
 const release = unpack("23faddf0");
 const { RedisBroker }: typeof Adapter = await import(join(release.root, "adapters/redis/mod.ts"));
+const withUndoLogs = unpack("99d39dbd");
+const logging: typeof Adapter = await import(join(withUndoLogs.root, "adapters/redis/mod.ts"));
 const tally = new StopTally();
 afterAll(() => {
   release[Symbol.dispose]();
+  withUndoLogs[Symbol.dispose]();
   console.log(String(tally));
 });
 
@@ -67,6 +70,27 @@ for (const title of ["runs in the queue", "runs in the queue, keys and ids"]) {
     600_000,
   );
 }
+
+test.each(NAMES)(
+  "today's code follows the undo log of 0.7.0: %s",
+  (name) => {
+    let options = {};
+    const connect = (given = {}) => {
+      options = given;
+      return new logging.RedisBroker({ url: upstash.url, token: "old", onWarning() {}, ...given });
+    };
+    const old = { connect, send: upstash.send.bind(upstash) };
+    const create = () => newWorld(old, FEATURES["runs in the queue, keys and ids"]!);
+    return stopAtEachWrite(upstash, create, name, tally, async (world) => {
+      const broker = upstash.connect(options);
+      const [main, other] = [broker.queue("main", SETTINGS), broker.queue("other", SETTINGS)];
+      await Promise.all([main.open(), other.open()]);
+      Object.assign(world, { broker, queue: main, other });
+      return [];
+    });
+  },
+  600_000,
+);
 
 test("workers of both releases take turns on an ordered key, in a queue with notes", async () => {
   const old = await openOld("turns", { perKey: { ordered: true } });

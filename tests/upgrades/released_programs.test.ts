@@ -24,7 +24,7 @@ const [redis, nats, postgres] = await Promise.all([startRedisOverHttp(), startNa
 const REDIS = { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token };
 afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[Symbol.asyncDispose]()]));
 
-const RELEASES = ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0"];
+const RELEASES = ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd"];
 
 describe.each(RELEASES)("%s", (commit) => {
   const isFirst = commit === "849d2178";
@@ -198,10 +198,14 @@ describe.each(RELEASES)("%s", (commit) => {
     expect(output).toContain(`webhooks: ${sink.accepted.length} payloads accepted`);
   });
 
-  const consumer = { objects: hasShop ? {} : { EDDY_CONSUMER: "EddyConsumer" }, flags: ["nodejs_compat"] };
+  const drains = isSince("99d39dbd") && { EDDY_DRAINS: "EddyQueue" };
+  const consumer = {
+    objects: drains || (hasShop ? {} : { EDDY_CONSUMER: "EddyConsumer" }),
+    flags: ["nodejs_compat"],
+  };
   const workers: Record<string, Partial<Parameters<typeof Workerd.start>[0]>> = {
     ...(!hasShop && { object: { objects: { EDDY_QUEUE: "EddyQueue" } } }),
-    redis: { objects: { EDDY_CONSUMER: "EddyConsumer" }, bindings: REDIS },
+    redis: { ...(drains ? consumer : { objects: { EDDY_CONSUMER: "EddyConsumer" } }), bindings: REDIS },
     nats: { ...consumer, bindings: { EDDY_BROKER: nats.url } },
     ...(!isFirst && {
       postgres: {

@@ -8,6 +8,7 @@ import { CaseQueue, derivesKeys, SETTINGS, type Version } from "./case_queue.ts"
 import { CASES } from "./cases.ts";
 import { CASES_0_5 } from "./cases_0_5.ts";
 import { CASES_0_6 } from "./cases_0_6.ts";
+import { CASES_0_7 } from "./cases_0_7.ts";
 import { CHAT_CASES, EDITED_CHAT } from "./chat_cases.ts";
 import { RUN_CASES } from "./run_cases.ts";
 import { WORKFLOW_CASES } from "./workflow_cases.ts";
@@ -15,7 +16,8 @@ import { WORKFLOW_CASES } from "./workflow_cases.ts";
 const STEP_CASES = { ...CASES, ...WORKFLOW_CASES };
 const FIRST_RUN_CASES = { ...STEP_CASES, ...CHAT_CASES, ...RUN_CASES };
 const UP_TO_0_5 = { ...FIRST_RUN_CASES, ...CASES_0_5, "chat-edited": EDITED_CHAT };
-const ALL_CASES: typeof CASES = { ...UP_TO_0_5, ...CASES_0_6 };
+const UP_TO_0_6 = { ...UP_TO_0_5, ...CASES_0_6 };
+const ALL_CASES: typeof CASES = { ...UP_TO_0_6, ...CASES_0_7 };
 
 /** The result of `store` for each case that applied. */
 export type Stored = Record<string, unknown>;
@@ -27,7 +29,8 @@ export async function storeAll(release: Version, withWorkflows: boolean): Promis
     broker.capabilities.has(need as Capability) || typeof Reflect.get(methods, need) === "function";
   // Runs and `eddy/ai` came in the same release.
   const older = release.ai ? FIRST_RUN_CASES : withWorkflows ? STEP_CASES : CASES;
-  const newer = "limitKey" in release.eddy.Producer.prototype ? ALL_CASES : UP_TO_0_5;
+  const newest = broker.noteDrain ? ALL_CASES : UP_TO_0_6;
+  const newer = "limitKey" in release.eddy.Producer.prototype ? newest : UP_TO_0_5;
   const cases: typeof CASES = derivesKeys(release) ? newer : older;
   const stored: Stored = {};
   for (const [name, { needs = [], except, codec, store }] of Object.entries(cases)) {

@@ -7,7 +7,7 @@
  * @module
  */
 import { Database } from "bun:sqlite";
-import { hasWorkflows, load, releasesOf, unpack } from "./releases.ts";
+import { hasWorkflows, load, ROOT, releasesOf, unpack } from "./releases.ts";
 import { checkAll, storeAll } from "./scenario.ts";
 
 /** Returns the statements that create the database again. */
@@ -51,5 +51,5 @@ for (const [commit] of releasesOf("sqlite")) {
   }
   const path = `${import.meta.dir}/fixtures/${commit}.json`;
   await Bun.write(path, JSON.stringify(fixture, null, 2));
-  await Bun.$`npx biome format --write ${path}`;
+  await Bun.$`${ROOT}/tests/node_modules/.bin/biome format --write ${path}`;
 }
