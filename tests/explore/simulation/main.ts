@@ -5,6 +5,8 @@ import { ENGINES, type EngineName, playOn } from "./engines.ts";
 import { generatePlan } from "./generate.ts";
 import { FIRST_BACKLOG_SEED } from "./generate_backlogs.ts";
 import { FIRST_WORKLOAD_SEED } from "./generate_workloads.ts";
+import { ObjectWorld } from "./objects/load.ts";
+import { FIRST_OBJECT_SEED, generateObjectPlan, type ObjectPlan } from "./objects/plan.ts";
 import type { Plan } from "./plan.ts";
 import { type PoolOptions, playSeeds, type SeedResult } from "./pool.ts";
 import { shrink } from "./shrink.ts";
@@ -25,14 +27,14 @@ async function many(options: PoolOptions & { readonly engine: EngineName }): Pro
       `${report.cutShort} cut short, ${report.requests} requests; violations: ${report.failed.length}`,
   );
   const kinds = new Map<string, number[]>();
-  for (const { promised = "", seed } of report.failed)
-    kinds.set(promised, [...(kinds.get(promised) ?? []), seed]);
+  for (const { promised = "", alsoBroken = [], seed } of report.failed)
+    for (const kind of [promised, ...alsoBroken]) kinds.set(kind, [...(kinds.get(kind) ?? []), seed]);
   for (const [promised, seeds] of kinds)
     console.log(`  ${promised}: ${seeds.length} (${seeds.slice(0, 6).join(", ")})`);
   const first = report.failed[0];
   if (first === undefined) return 0;
   if (options.waits) return 1;
-  await smallest(engine, generatePlan(first.seed));
+  if (first.seed < FIRST_OBJECT_SEED) await smallest(engine, generatePlan(first.seed));
   const on = engine === "memory" ? "" : ` --engine ${engine}`;
   console.log(`\nReplay: npm run simulate --${on} --seed ${first.seed}`);
   return 1;
@@ -48,6 +50,13 @@ async function replay(engine: EngineName, plan: Plan, shrinks: boolean): Promise
   return 1;
 }
 
+async function replayObject(plan: ObjectPlan): Promise<number> {
+  console.log(JSON.stringify(plan));
+  const { what, ms } = await new ObjectWorld(plan, console.log).play();
+  console.log(what === undefined ? `No promise broken in ${ms.toFixed(0)} ms.` : `\n${what}`);
+  return what === undefined ? 0 : 1;
+}
+
 async function smallest(engine: EngineName, plan: Plan): Promise<void> {
   const { violation } = await playOn(engine, plan);
   if (violation === undefined) return;
@@ -60,9 +69,9 @@ async function smallest(engine: EngineName, plan: Plan): Promise<void> {
   console.log(lines.slice(-60).join("\n"));
 }
 
-async function planIn(file: string): Promise<Plan> {
+async function planIn(file: string): Promise<Plan | ObjectPlan> {
   try {
-    return JSON.parse(await (file === "-" ? Bun.stdin : Bun.file(file)).text()) as Plan;
+    return JSON.parse(await (file === "-" ? Bun.stdin : Bun.file(file)).text());
   } catch (error) {
     throw new UsageError("Cannot use --plan: it names no file of JSON; give one, or - for standard input", {
       cause: error,
@@ -83,7 +92,7 @@ found of the first; with --seed or --plan it replays one world and tells all tha
       unit: "",
       least: 0,
       default: 1,
-      help: `the first seed. Those from ${FIRST_WORKLOAD_SEED} on are workloads: crons, budgets and long jobs. Those from ${FIRST_BACKLOG_SEED} on are backlogs: uneven jobs, many slots and outages`,
+      help: `the first seed. Those from ${FIRST_WORKLOAD_SEED} on are workloads: crons, budgets and long jobs. Those from ${FIRST_BACKLOG_SEED} on are backlogs: uneven jobs, many slots and outages. Those from ${FIRST_OBJECT_SEED} on are busy apps in a Durable Object`,
     },
     seed: { kind: "count", unit: "", least: 0, help: "replay the world of this seed" },
     plan: { kind: "text", value: "FILE", help: "replay a plan (JSON); - for standard input" },
@@ -118,8 +127,14 @@ found of the first; with --seed or --plan it replays one world and tells all tha
         processes,
         waits: true,
       });
-    if (plan !== undefined) return await replay(engine, await planIn(plan), shrinks);
-    if (seed !== undefined) return await replay(engine, generatePlan(seed), shrinks);
-    return await many({ engine, from, count, processes, limits });
+    const given = plan === undefined ? undefined : await planIn(plan);
+    const isObject = (given?.seed ?? seed ?? from + count - 1) >= FIRST_OBJECT_SEED;
+    if (isObject && (engine !== "memory" || limits || shrinks))
+      throw new UsageError(
+        "Cannot use --engine, --limits or --shrink with an object's seeds; leave them out",
+      );
+    const world = seed === undefined ? given : (isObject ? generateObjectPlan : generatePlan)(seed);
+    if (world === undefined) return await many({ engine, from, count, processes, limits });
+    return await ("busyMs" in world ? replayObject(world) : replay(engine, world, shrinks));
   },
 });

@@ -17,6 +17,8 @@ export interface SeedResult {
   /** The starts that the end of a drain's budget interrupted. */
   readonly cutShort?: number;
   readonly promised?: string;
+  /** The promises that an object's world broke after the first. */
+  readonly alsoBroken?: readonly string[];
   readonly what?: string;
 }
 

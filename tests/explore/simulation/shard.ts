@@ -8,6 +8,8 @@
 import { type EngineName, playOn } from "./engines.ts";
 import { generatePlan } from "./generate.ts";
 import { hasLimits } from "./generate_limits.ts";
+import { ObjectWorld } from "./objects/load.ts";
+import { FIRST_OBJECT_SEED, generateObjectPlan } from "./objects/plan.ts";
 import { playWaits } from "./waits/world.ts";
 
 const [engine, from, count, step, only] = process.argv.slice(2);
@@ -17,8 +19,9 @@ for (let seed = Number(from), left = Number(count); left > 0; seed += Number(ste
   if (only === "limits" && !hasLimits(plan)) continue;
   left -= 1;
   process.stdout.write(`seed ${seed}\n`);
-  if (only === "waits") {
-    process.stdout.write(`${JSON.stringify(await playWaits(seed))}\n`);
+  if (only === "waits" || seed >= FIRST_OBJECT_SEED) {
+    const result = only === "waits" ? playWaits(seed) : new ObjectWorld(generateObjectPlan(seed)).play();
+    process.stdout.write(`${JSON.stringify(await result)}\n`);
     continue;
   }
   const { violation, ms, starts, cutShort, requests } = await playOn(engine as EngineName, plan);

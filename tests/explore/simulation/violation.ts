@@ -78,6 +78,15 @@ export const PROMISES = {
   idling: "a drain never idles without a job to wait for",
   unhandledRejection: "no rejection is unhandled",
   threw: "nothing throws unexpectedly",
+  // An object's.
+  attemptFailed: "while the broker answers, no attempt of a healthy job fails",
+  effectRepeated: "while the broker answers, no call is sent twice",
+  occurrenceMissed: "without a fault, each occurrence of a schedule gets its job",
+  quickJobWaits: "a quick queue's job waits for at most one slow call",
+  queueStarved: "a queue with a due job and a free slot waits for at most one slow call",
+  burst: "slow calls do not bunch the calls of a queue with a rate",
+  queueForgotten: "after a fault, each due job starts by the next cron",
+  scheduleStopped: "after a fault, each schedule goes on by the next cron",
   // The world's.
   lostJob: "every accepted job is acked or dead-lettered in the end",
   notAccepted: "a confirmed enqueue has added its job",

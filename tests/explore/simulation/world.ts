@@ -403,7 +403,8 @@ function atRatesMs({ rules }: QueuePlan, deliveries: number): number {
 
 let strays: unknown[] | undefined;
 
-function watchStrays(): unknown[] {
+/** Returns the list to which unhandled rejections are added. */
+export function watchStrays(): unknown[] {
   if (strays === undefined) {
     const seen: unknown[] = [];
     strays = seen;

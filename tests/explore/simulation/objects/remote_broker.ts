@@ -1,0 +1,95 @@
+/**
+ * The memory broker as an object reaches Redis or NATS: at a distance, with surveys, and with the plan's fault.
+ *
+ * @module
+ */
+import { wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
+import { MemoryBroker } from "../../../../adapters/memory.ts";
+import type { Broker, BrokerQueue, QueueOutlook, SurveyedQueue } from "../../../../src/broker.ts";
+import { defaultSettings, queue } from "../../../../src/define/queue.ts";
+import { BrokerError } from "../../../../src/errors.ts";
+import { Dice } from "../dice.ts";
+import type { ObjectPlan } from "./plan.ts";
+import type { SimulatedObject } from "./runtime.ts";
+
+export const SETTINGS = defaultSettings(queue("any"));
+
+export class RemoteBroker {
+  readonly engine: MemoryBroker;
+  calls = 0;
+  readonly #plan: ObjectPlan;
+  readonly #object: SimulatedObject;
+  readonly #trace: (line: () => string) => void;
+  readonly #dice: Dice;
+  readonly #setUp = new Map<string, Required<BrokerQueue>>();
+  #probes = 0;
+
+  constructor(plan: ObjectPlan, object: SimulatedObject, trace: (line: () => string) => void) {
+    const { clock } = object;
+    this.engine = new MemoryBroker({ now: () => clock.now(), wallNow: () => clock.wallNow() });
+    this.#plan = plan;
+    this.#object = object;
+    this.#trace = trace;
+    this.#dice = new Dice(plan.seed, "broker");
+  }
+
+  /** Returns the connection of one drain. */
+  connect(): Broker {
+    const send = <T>(name: string, verb: string, call: () => Promise<T>): Promise<T> => {
+      const travel = () => this.#travel(name, verb, call);
+      if (this.#plan.isSocket && broker.requests > 0) return travel();
+      broker.requests += 1;
+      return this.#object.request(travel);
+    };
+    const broker: Broker & { requests: number } = {
+      name: "simulated",
+      requests: 0,
+      capabilities: this.engine.capabilities,
+      queue: (name, settings) =>
+        wrapQueue(
+          this.engine.queue(name, settings),
+          () => ({}),
+          (verb, call) => send(name, verb, call),
+        ),
+      survey: (queues) => send("all", "survey", () => Promise.all(queues.map((one) => this.#outlook(one)))),
+      close: async () => {},
+    };
+    return broker;
+  }
+
+  async #travel<T>(name: string, verb: string, call: () => Promise<T>): Promise<T> {
+    const { clock } = this.#object;
+    const { brokerFault: fault, latencyMs } = this.#plan;
+    const now = clock.now();
+    const isStruck = fault && now >= fault.fromMs && now < fault.toMs && this.#dice.chance(fault.share);
+    this.calls += 1;
+    this.#trace(() => `-> ${verb} ${name}${isStruck ? ` [${fault.kind}]` : ""}`);
+    const oneWayMs = this.#dice.whole(...latencyMs);
+    if (isStruck) {
+      await clock.sleep(fault.kind === "silence" ? SETTINGS.requestTimeoutMs : 2 * oneWayMs);
+      throw new BrokerError("simulated", verb, `The request met with ${fault.kind}`);
+    }
+    await clock.sleep(oneWayMs);
+    const reply = await call();
+    await clock.sleep(oneWayMs);
+    return reply;
+  }
+
+  async #outlook({ name, digest, isSetUp }: SurveyedQueue): Promise<QueueOutlook> {
+    if (isSetUp) {
+      const opened = this.engine.queue(name, SETTINGS) as Required<BrokerQueue>;
+      await opened.open();
+      this.#setUp.set(name, opened);
+    }
+    const known = this.#setUp.get(name);
+    if (known === undefined) return { kind: "unknown" };
+    const { ready, held, delayed } = await known.sizes();
+    if (ready + held > 0) return { kind: "busy" };
+    // No job is ready, so this claim only reads the due times.
+    const reply = await known.claim({ leaseId: `survey${this.#probes++}`, max: 1, maxBytes: 1, waitMs: 0 });
+    const recordMs = reply.records?.dueInMs ?? Infinity;
+    if (recordMs === 0) return { kind: "busy" };
+    const dueMs = Math.min(reply.nextDueMs ?? Infinity, digest === "" ? Infinity : recordMs);
+    return { kind: "idle", delayed, nextDueMs: dueMs < Infinity ? dueMs : undefined };
+  }
+}
