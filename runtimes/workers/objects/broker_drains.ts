@@ -80,7 +80,8 @@ export class BrokerDrains {
     this.#log = harmless(options.log ?? consoleLog);
     const wallNow = (): number => this.#platform.wallNow();
     const failed = (error: unknown): void => void this.#report("Could not set the alarm", error);
-    this.alarm = new ObjectAlarm(ctx.storage, failed, wallNow);
+    const setTimer: Platform["setTimer"] = (ms, fn) => this.#platform.setTimer(ms, fn);
+    this.alarm = new ObjectAlarm(ctx.storage, failed, { wallNow, setTimer });
     this.alarm.recall();
     const { requests } = workersLimits(plan, "alarm", limits);
     this.events = new PacedEvents(requests, (at) => this.alarm.setBy(at), wallNow);
@@ -97,11 +98,11 @@ export class BrokerDrains {
   /** Call when the alarm has gone off. Resolves when the round ends, or wants another event. */
   alarmed(mayDrain = true): Promise<void> {
     const isAskedFor = this.events.wantedAt < Infinity && this.#round !== undefined;
-    this.alarm.fired();
-    return this.events.alarm(() => {
+    const work = (): Promise<void> | undefined => {
       if (mayDrain && !isAskedFor) this.poke();
       return this.#round;
-    });
+    };
+    return this.alarm.during(() => this.events.alarm(work));
   }
 
   /** Ends the round gracefully, and deletes the alarm. */

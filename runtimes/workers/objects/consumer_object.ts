@@ -113,7 +113,7 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
       await this.#stopping;
       if ((await this.#storage.get(ON)) !== true) await this.#storage.put(ON, true);
       // An alarm that is set stays: an idle queue may be in a long pause. This call is for one that got lost.
-      if ((await this.#storage.getAlarm()) === null) this.#drains.alarm.set(Date.now());
+      if (((await this.#storage.getAlarm()) ?? 0) < Date.now()) this.#drains.alarm.set(Date.now());
     }
 
     async stop(): Promise<void> {

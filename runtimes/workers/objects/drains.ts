@@ -100,7 +100,6 @@ export class ObjectDrains {
    * rejects.
    */
   alarmed(): Promise<void> {
-    this.#options.alarm.fired();
     this.#isSharing = false;
     if (this.#running !== undefined) {
       this.#shortRoundAt = Number.NEGATIVE_INFINITY;

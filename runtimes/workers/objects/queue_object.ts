@@ -124,7 +124,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
           log("error", "Could not set the alarm", { error: describeThrown(error) });
           failed(error);
         },
-        () => Date.now(),
+        workersPlatform({ ctx }),
         () => Math.min(this.#relay.dueAt, this.#events.wantedAt),
       );
       const stubOf = (route: FollowUpRoute): unknown =>
@@ -195,8 +195,9 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
 
     /** Called by the runtime when work is due. */
     async alarm(): Promise<void> {
-      this.#alarm.fired();
-      await this.#relay.duringAlarm(() => this.#events.alarm(() => this.#drains?.alarmed()));
+      await this.#alarm.during(() =>
+        this.#relay.duringAlarm(() => this.#events.alarm(() => this.#drains?.alarmed())),
+      );
     }
   };
 }
