@@ -40,6 +40,19 @@ test.each([".", "examples/workers_redis", "examples/workers_nats", "examples/wor
   },
 );
 
+test("wrangler reads a delay of 30 seconds for the new code of every object, and warns of nothing", async () => {
+  const found = ["examples", "templates"].flatMap((folder) => [
+    ...new Bun.Glob(`${folder}/*/wrangler.*`).scanSync(ROOT),
+  ]);
+  const files = ["wrangler.toml", ...found].filter((file) => !file.includes("workers_queues"));
+  const script = `const { unstable_readConfig: read } = require("wrangler");
+    const files = ${JSON.stringify(files)};
+    console.log(JSON.stringify(files.map((config) => read({ config }).durable_objects.code_update_strategy)));`;
+  const { stdout, stderr } = await Bun.$`${ROOT}/node_modules/.bin/node -e ${script}`.cwd(ROOT).quiet();
+  expect(String(stderr)).not.toContain("Processing");
+  expect(JSON.parse(String(stdout))).toEqual(Array(8).fill({ mode: "deferred", max_delay: 30 }));
+}, 60_000);
+
 test("git ignores secrets and wrangler's own files, and the package holds none", () => {
   const ignored = readFileSync(join(ROOT, ".gitignore"), "utf8").split("\n");
   expect(ignored).toContain(".dev.vars*");
