@@ -22,16 +22,21 @@ export function isPlain(value: unknown): value is Record<string, unknown> {
   return true;
 }
 
+/** Copies an object's own fields, and keeps the methods that it inherits. */
+function shallowCopy(value: Record<string, unknown>): Record<string, unknown> {
+  return Object.setPrototypeOf({ ...value }, Object.getPrototypeOf(value));
+}
+
 /** Copies options, with their lists, times and objects, such as `tags`, `delay` and `headers`. */
 export function copy<Options>(options: Options): Options {
   if (!isPlain(options)) return options;
-  const own: Record<string, unknown> = { ...options };
+  const own = shallowCopy(options);
   for (const name in own) {
     const value = own[name];
     if (typeof value !== "object" || name === "body") continue;
     if (Array.isArray(value)) own[name] = [...value];
     else if (value instanceof Date) own[name] = new Date(value);
-    else if (isPlain(value) && name !== "queue") own[name] = { ...value };
+    else if (isPlain(value) && name !== "queue") own[name] = shallowCopy(value);
   }
   return own as Options;
 }

@@ -99,6 +99,23 @@ test("an enqueue stores what its arguments were at the call", async () => {
   await jobs.close();
 });
 
+test("options keep the methods that they inherit", async () => {
+  const seen: number[] = [];
+  class Reporter {
+    onProgress({ changed }: { changed: number }) {
+      seen.push(changed);
+    }
+  }
+  const orders = queue("orders").workflow(async () => {});
+  const jobs = create({ queues: [orders] });
+  for (const options of [new Reporter(), Object.create({ onProgress: Reporter.prototype.onProgress })]) {
+    await jobs.enqueue(orders, 1, { key: "a" });
+    const { changed } = await jobs.bulk("cancel", { queue: orders, key: "a" }, options);
+    expect(changed).toBeGreaterThan(0);
+    expect(seen.splice(0).at(-1)).toBe(changed);
+  }
+});
+
 test("a handler can use the object that it belongs to", async () => {
   const first = queue<number>("first");
   const jobs = createJobs({
