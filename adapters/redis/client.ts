@@ -26,6 +26,8 @@ export interface RedisClient {
   primary?(): string | undefined;
   /** Runs a Lua script. */
   run(verb: string, text: string, keys: string[], args: string[]): Promise<unknown>;
+  /** True once the server has refused a pipeline. Then `runAll` takes a request for each step. */
+  readonly lacksPipeline?: boolean;
   /** Runs it once for each list of arguments, in one request. Left out where no host limits requests. */
   runAll?(verb: string, text: string, keys: string[], steps: readonly string[][]): Promise<unknown[]>;
   /** Sends one command. */

@@ -100,6 +100,13 @@ const NOTHING_DONE =
 /** Parts of the error for a command that a script's user may not run: up to Redis 7.0, and after it. */
 export const DENIED: readonly string[] = ["The user executing the script can't", "ACL failure in script"];
 
+/** True if a response says that the server does not serve the request's path. Some take it for a command. */
+export function isUnknownPath(status: number, body: string): boolean {
+  const error = /"error": ?"([^"]*)/.exec(body)?.[1] ?? "";
+  const hasOtherCause = body.startsWith("[") || HARMLESS.some((pattern) => pattern.test(error));
+  return [400, 403, 404, 405, 501].includes(status) && !hasOtherCause;
+}
+
 /** Returns the harmless part of an error reply, or else its code and the line of the script. */
 export function harmlessPartOf(text: string): string {
   for (const pattern of HARMLESS) {

@@ -10,7 +10,14 @@
 
 import type { Redis, Requester, UpstashRequest, UpstashResponse } from "@upstash/redis";
 import type { RedisClient, WatchOptions } from "./client.ts";
-import { badResponse, connectionFailure, errorReply, RequestFailure, refusedToken } from "./errors.ts";
+import {
+  badResponse,
+  connectionFailure,
+  errorReply,
+  isUnknownPath,
+  RequestFailure,
+  refusedToken,
+} from "./errors.ts";
 import { type HttpPool, poolOf } from "./http_pool.ts";
 import { subscribe } from "./http_watch.ts";
 
@@ -44,6 +51,9 @@ const STALLED_SHARE = 0.8;
 /** Upstash lets a script take this long, so each step of a pipeline adds as much to its timeout. */
 const MAX_SCRIPT_MS = 250;
 
+/** The error for a pipeline from a server that has none. */
+const NO_PIPELINE = "no pipeline";
+
 /** Holds texts and no promises, because the invocations of a Worker must not wait for each other. */
 const digests = new Map<string, string>();
 
@@ -68,6 +78,7 @@ export class HttpClient implements RedisClient {
   /** Scheme, host and port. */
   readonly origin: string;
   readonly timeoutMs: number;
+  lacksPipeline = false;
   readonly #options: HttpClientOptions;
   readonly #pool: HttpPool;
   #redis: Redis | undefined;
@@ -85,23 +96,48 @@ export class HttpClient implements RedisClient {
    * @param verb the broker's verb, for the error.
    * @throws {BrokerError}
    */
-  async run(verb: string, text: string, keys: string[], args: string[]): Promise<unknown> {
+  run(verb: string, text: string, keys: string[], args: string[]): Promise<unknown> {
+    return this.#replyTo(verb, this.#evaluate(text, keys, args));
+  }
+
+  async #evaluate(text: string, keys: string[], args: string[]): Promise<unknown> {
     this.#redis ??= plainRedis(this.#options.Redis, { request: (request) => this.#request(request) });
     const redis = this.#redis;
     const digest = digests.get(text) ?? (await computeDigest(text));
-    const reply = redis.evalsha(digest, keys, args).catch((error: Error) => {
+    return await redis.evalsha(digest, keys, args).catch((error: Error) => {
       if (!isUnknownScript(error.message)) throw error;
       return redis.eval(text, keys, args);
     });
-    return await this.#replyTo(verb, reply);
   }
 
   /**
-   * Runs a script several times, in a pipeline.
+   * Runs a script several times, in a pipeline if the server has one.
    *
-   * @throws {BrokerError} for the first step that failed. The others have run.
+   * @throws {BrokerError} for the first step that failed. Later ones may have run.
    */
   async runAll(verb: string, text: string, keys: string[], steps: readonly string[][]): Promise<unknown[]> {
+    const piped = !this.lacksPipeline && (await this.#pipe(verb, text, keys, steps));
+    if (piped) return piped;
+    const replies: unknown[] = [];
+    for (const args of steps) {
+      const reply = this.#evaluate(text, keys, args).catch((error: Error) => {
+        const { message, outcome } = this.#failureOf(verb, error);
+        throw new RequestFailure(message, replies.length > 0 ? "unknown" : outcome);
+      });
+      replies.push(await this.#replyTo(verb, reply));
+    }
+    // Only now is it clear that the server did not refuse every request.
+    this.lacksPipeline = true;
+    return replies;
+  }
+
+  /** Returns undefined if the server refuses pipelines. */
+  async #pipe(
+    verb: string,
+    text: string,
+    keys: string[],
+    steps: readonly string[][],
+  ): Promise<unknown[] | undefined> {
     const digest = digests.get(text) ?? (await computeDigest(text));
     const send = async (some: readonly string[][], isKnown: boolean): Promise<UpstashResponse<unknown>[]> => {
       const scriptOf = (at: number): string[] => (isKnown || at > 0 ? ["evalsha", digest] : ["eval", text]);
@@ -111,9 +147,11 @@ export class HttpClient implements RedisClient {
         some.length * MAX_SCRIPT_MS,
       );
       if (Array.isArray(result) && result.length === some.length) return result;
+      if (error === NO_PIPELINE) return [];
       throw new Error(error);
     };
     const first = await this.#replyTo(verb, send(steps, true));
+    if (first.length < steps.length) return undefined;
     const unrun = steps.filter((_, at) => isUnknownScript(first[at]?.error));
     const second = unrun.length > 0 ? await this.#replyTo(verb, send(unrun, false)) : [];
     const replies = first.map((reply) => (isUnknownScript(reply.error) && second.shift()) || reply);
@@ -171,14 +209,16 @@ export class HttpClient implements RedisClient {
     return errorReply(verb, text, this.login, this.#options.tokenVariable);
   }
 
+  /** Anything but our own failure is an error reply. The library throws it with Redis' text. */
+  #failureOf(verb: string, error: Error): RequestFailure {
+    return error instanceof RequestFailure ? error : this.#errorReply(verb, error.message);
+  }
+
   async #replyTo<T>(verb: string, reply: Promise<T>): Promise<T> {
     try {
       return await reply;
     } catch (error) {
-      // Anything but our own failure is an error reply. The library throws it with Redis' text.
-      const failure =
-        error instanceof RequestFailure ? error : this.#errorReply(verb, (error as Error).message);
-      throw failure.during(verb, this.origin);
+      throw this.#failureOf(verb, error as Error).during(verb, this.origin);
     }
   }
 
@@ -198,7 +238,9 @@ export class HttpClient implements RedisClient {
     try {
       const path = request.path?.[0] ? `/${request.path[0]}` : "";
       const response = await this.post(path, { body: JSON.stringify(request.body), signal: deadline.signal });
-      return readReply(await response.text(), response);
+      const text = await response.text();
+      if (path === "/pipeline" && isUnknownPath(response.status, text)) return { error: NO_PIPELINE };
+      return readReply(text, response);
     } catch (error) {
       throw connectionFailure(error, deadline.signal.aborted ? this.timeoutMs + extraMs : undefined);
     } finally {

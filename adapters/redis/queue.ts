@@ -182,6 +182,7 @@ export class RedisQueue implements BrokerQueue {
     const founding = this.#generation || this.#connection.randomId();
     const window = String(this.#settings.dedupeWindowMs);
     const last = parts.at(-1) as string[];
+    // The steps are the same without pipelines, because a resent request must find their receipts.
     const inSteps = options?.mayBePartial && parts.length === 1 && this.#client.runAll;
     const steps = inSteps ? splitIntoSteps(jobs, last) : [last];
     const nameOf = (step: number): string => (step === 0 ? requestId : `${requestId}|${step}`);
@@ -453,14 +454,15 @@ export class RedisQueue implements BrokerQueue {
     if ((claim ?? remember ?? history) === undefined && settle.length + renew.length === 0) {
       return { settled: [], renewed: [] };
     }
-    // Over TCP, one step saves commands.
-    const plan = planSettlements(settle, this.#listLengths, this.#client.runAll ? MAX_STEP_JOBS : Infinity);
+    // Over TCP, one step saves commands. Without pipelines, it saves requests.
+    const inSteps = this.#client.runAll !== undefined && !this.#client.lacksPipeline;
+    const plan = planSettlements(settle, this.#listLengths, inSteps ? MAX_STEP_JOBS : Infinity);
     const { maxReplyBytes, maxRequestBytes, verifyEveryMs } = this.#connection.options;
     if (exceedsRequest(plan.steps, maxRequestBytes)) return this.#exchangeInParts(verb, request);
     const verify = performance.now() - this.#verifiedAt >= verifyEveryMs;
     const leaseMs = String(this.limits.leaseMs);
     const steps = plan.steps.slice(0, -1).map((args) => [leaseMs, "", ...args, ...ONLY_SETTLES]);
-    if (claim && this.#client.runAll && this.#heldUpClaims > 1)
+    if (claim && inSteps && this.#heldUpClaims > 1)
       steps.push(...Array(Math.min(this.#heldUpClaims ** 2, MAX_CATCH_UP_STEPS)).fill(CATCH_UP));
     steps.push([
       leaseMs,
@@ -473,7 +475,7 @@ export class RedisQueue implements BrokerQueue {
       claim?.leaseId ?? "",
       String(Math.min(claim?.maxBytes ?? maxReplyBytes, maxReplyBytes)),
       String(largestRecord(this.#connection.options)),
-      String(this.#client.runAll ? MAX_STEP_JOBS : (claim?.max ?? 0)),
+      String(inSteps ? MAX_STEP_JOBS : (claim?.max ?? 0)),
       ...historyArgs(history),
     ]);
     const replies = await this.#runAll(verb, EXCHANGE, steps);
