@@ -106,13 +106,13 @@ export interface BatchOptions {
   /** The most jobs that the handler gets at once. Default 16. */
   readonly batchSize?: number;
   /**
-   * How long the first job of a batch may wait until the batch is full, in milliseconds. A drain does not
+   * How long the first job of a batch may wait until the batch is full, in milliseconds. A cron does not
    * wait. Default 0.
    *
    * @deprecated Use `wait`.
    */
   readonly waitMs?: number;
-  /** How long the first job of a batch may wait until the batch is full. A drain does not wait. Default 0. */
+  /** How long the first job of a batch may wait until the batch is full. A cron does not wait. Default 0. */
   readonly wait?: Duration;
 }
 

@@ -48,8 +48,8 @@ export class BusyWorld extends World {
     this.platform.setTimer(ms, () => void this.add(count, {}, name).then(() => this.poke()));
   }
 
-  drain(options, budget = {}) {
-    const { broker, platform, on } = this;
+  drain(options, budget = {}, broker = this.broker) {
+    const { platform, on } = this;
     const worker = createJobs({ log() {}, ...options }).worker();
     const deps = { broker, platform, on, budget: { maxMs: 900_000, ...budget } };
     return platform.run(hostedDrain(worker, deps, { onStart: (poll) => (this.poke = poll) }));

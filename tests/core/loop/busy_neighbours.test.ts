@@ -52,6 +52,11 @@ describe("a drain of 50 s", () => {
 describe("a lasting drain", () => {
   const drain = (world, options) => world.drain(options, { maxWaitMs: 0 });
   const everyTenSeconds = (handler) => schedules(every("tick", "10s", handler, "tick"));
+  /** The link has no records, so schedules need the broker behind it. */
+  const drainScheduled = (world, work) => {
+    const broker = Object.defineProperty(world.broker.engine, "requests", { value: 1 });
+    return world.drain({ queues: [work], schedules: everyTenSeconds(work) }, { maxWaitMs: 0 }, broker);
+  };
   async function busyFor(world, seconds) {
     await world.add(seconds, {}, "busy");
     return queue("busy").handle(world.takes(1_000));
@@ -61,7 +66,7 @@ describe("a lasting drain", () => {
     const world = new BusyWorld("lasting");
     await world.add(1);
     const work = queue("work").handle(({ body }) => world.platform.sleep(body === "tick" ? 1 : 101_000));
-    expect((await drain(world, { queues: [work], schedules: everyTenSeconds(work) })).acked).toBe(11);
+    expect((await drainScheduled(world, work)).acked).toBe(11);
   });
 
   test("misses no occurrence in a backlog with a dead letter", async () => {
@@ -72,7 +77,7 @@ describe("a lasting drain", () => {
         job.id === bad ? job.deadLetter("bad") : world.platform.sleep(job.body === "tick" ? 1 : 1_000),
       { keepDead: { most: 10 } },
     );
-    expect((await drain(world, { queues: [work], schedules: everyTenSeconds(work) })).acked).toBe(110);
+    expect((await drainScheduled(world, work)).acked).toBe(110);
   });
 
   test.each([BrokerError, BrokerRefusedError])("opens a queue again after a %p", async (Failure) => {
