@@ -231,6 +231,12 @@ export interface Delivery {
    * left.
    */
   readonly broken?: string;
+  /**
+   * Set if the job has expired by the broker's clock. It may have used none of the rate, so it must not start.
+   *
+   * @internal
+   */
+  readonly isExpired?: true;
 }
 
 export interface ClaimRequest {

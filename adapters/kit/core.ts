@@ -17,7 +17,12 @@ export {
   QueueAbsentError,
   TooLargeError,
 } from "../../src/errors.ts";
-export { checkAndEncodeSync, sizesWithin } from "../../src/job/enqueue/new_jobs.ts";
+export {
+  checkAndEncodeSync,
+  EXPIRES_HEADER,
+  hasExpired,
+  sizesWithin,
+} from "../../src/job/enqueue/new_jobs.ts";
 export {
   NO_MEMBERS,
   readCounts,
@@ -26,7 +31,13 @@ export {
   writeCounts,
 } from "../../src/job/groups/headers.ts";
 export { OWNERS, RUN_PREFIX } from "../../src/job/pages.ts";
-export { fromSavedFollowUp, readSaved, type Saved, toSavedFollowUp } from "../../src/job/saved.ts";
+export {
+  FIELDS_PAST_EXPIRY,
+  fromSavedFollowUp,
+  readSaved,
+  type Saved,
+  toSavedFollowUp,
+} from "../../src/job/saved.ts";
 export { failureMessage, parentOf } from "../../src/job/waits/answers.ts";
 export { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../../src/loop/lease_times.ts";
 export { shownId } from "../../src/names.ts";

@@ -21,6 +21,7 @@ import type {
 } from "../../src/broker.ts";
 import { MAX_LIMITED_KEYS } from "../../src/broker.ts";
 import { hasRate, searchFor } from "../kit/core.ts";
+import { markExpired, willBeDropped } from "../kit/expiry.ts";
 import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
 import { lacksSave } from "../kit/lost_saves.ts";
@@ -154,13 +155,14 @@ export class QueueStore {
       this.#leases.renew(known, now, leaseMs);
       deliveries = this.#deliveries(known);
     } else if (this.#leases.ended(leaseId, now) === undefined) {
-      const jobs = this.#take(max, maxBytes, now);
+      const jobs = this.#take(max, maxBytes, at);
       if (jobs.length > 0) {
         const lease = this.#leases.start(leaseId, jobs, now, leaseMs);
         for (const job of jobs) job.place = lease;
         deliveries = this.#deliveries(lease);
       } else this.#leases.bar(leaseId, now);
     }
+    if (this.#rules.rate !== undefined) deliveries = markExpired(deliveries, at.wall);
     const nextDueMs = deliveries.length < max ? this.#nextDueMs(now) : undefined;
     const records = this.records.summary(this.#pausedUntil, now);
     return { deliveries, nextDueMs, ...(records && { records }) };
@@ -563,7 +565,7 @@ export class QueueStore {
   }
 
   /** Takes ready jobs, also those that just came due or whose lease expired. Each counts an attempt. */
-  #take(max: number, maxBytes: number | undefined, now: number): MemoryJob[] {
+  #take(max: number, maxBytes: number | undefined, { now, wall }: Instant): MemoryJob[] {
     if (this.#pausedUntil > now) return [];
     this.#takeBack(now);
     this.#moveDue(now);
@@ -591,7 +593,10 @@ export class QueueStore {
       }
     }
     const { rate } = this.#rules;
-    if (rate !== undefined) this.#recent = withDeliveries(rate, this.#recent, jobs.length, now);
+    if (rate !== undefined) {
+      const starting = jobs.filter((job) => !willBeDropped(job, wall));
+      this.#recent = withDeliveries(rate, this.#recent, starting.length, now);
+    }
     return jobs.sort((a, b) => a.level - b.level);
   }
 

@@ -11,6 +11,7 @@ import { JetStreamApi } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
 import { MAX_MOVED, moveDueJobs } from "./delayed/move_due_jobs.ts";
+import { putExpiredFirst } from "./limits/expired.ts";
 import type { PulledJob } from "./message.ts";
 import { DRAIN_TAIL } from "./names.ts";
 import type { Provisioning } from "./provisioning.ts";
@@ -263,11 +264,18 @@ export class NatsClaim extends Chained implements PullOwner {
       // Messages that came before an error are delivered too. And limits may have begun during the wait.
       admission.expectsJobs = this.messages.length >= jobs || this.isFull;
       this.#isLimited = admission.expectsJobs && jobs < max;
-      if (isReserved || (throttle.isOn && this.messages.length > 0))
-        await this.#keepOnly(
-          admission.admit(api, this.isAbandoned || this.isPaused ? 0 : this.messages.length),
-        );
+      if (isReserved || (throttle.isOn && this.messages.length > 0)) await this.#keepOnly(this.#admit(api));
     }
+  }
+
+  /** Counts the messages for the rate. Returns how many of the first ones may be delivered. */
+  async #admit(api: JetStreamApi): Promise<number> {
+    const { admission } = this.#queue;
+    if (this.isAbandoned || this.isPaused) return await admission.admit(api, 0);
+    const expired = await putExpiredFirst(this.#queue, api, this.messages);
+    // Their room is free again, so the next claim need not wait.
+    this.isFull ||= expired > 0;
+    return expired + (await admission.admit(api, this.messages.length - expired));
   }
 
   /** Returns when to poll for urgent jobs, on the broker's clock. A delayed job may be one. */

@@ -195,6 +195,7 @@ function deliveryOf(message: PulledJob, leaseId: string, token: string): Deliver
     body: typeof body === "string" ? body : body.slice(),
     priority: priorityOf(consumer.level),
     ...(key !== undefined && { key }),
+    ...(message.isExpired && { isExpired: true }),
   };
 }
 

@@ -30,6 +30,8 @@ export interface PulledJob {
   mayHaveSignals?: boolean;
   /** True once its job's record was looked for. */
   isAdmitted?: boolean;
+  /** Set if it has expired, and so has used none of the rate. */
+  isExpired?: true;
   /** From its record. A worker of 0.6.0 drops the header when it copies a job. */
   key?: string | undefined;
   saved?: string | undefined;

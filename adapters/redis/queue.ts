@@ -35,6 +35,7 @@ import type {
 } from "../../src/broker.ts";
 import { absentError, closedError } from "../kit/checked_queue.ts";
 import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
+import { markExpired } from "../kit/expiry.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import type { RedisClient } from "./client.ts";
@@ -494,6 +495,8 @@ export class RedisQueue implements BrokerQueue {
       await this.#verify(verb, await orPlainInfo(this.#client, verb, `${stats}\n${memory}`.trim()), claim);
     if (claim) this.#heldUpClaims = records.length === 0 && nextDue === 0 ? this.#heldUpClaims + 1 : 0;
     const obstacles = replies.flatMap((reply) => (reply[10] ?? []) as [string, string][]);
+    const deliveries = claim ? deliveriesOf(claim.leaseId, records) : [];
+    const ratedAt = replies.at(-1)?.[11];
     return {
       settled,
       ...(obstacles.length > 0 && {
@@ -502,7 +505,7 @@ export class RedisQueue implements BrokerQueue {
       ...(settle.length > 0 && (letters as string[]).every((one) => one === "K") && { hasKept: true }),
       renewed: renew.map((id, at) => (renewals[at] === "h" ? heldLease(id, cancelled) : "lost")),
       claimed: claim && {
-        deliveries: deliveriesOf(claim.leaseId, records),
+        deliveries: ratedAt ? markExpired(deliveries, Number(ratedAt)) : deliveries,
         nextDueMs: Number(nextDue) < 0 ? undefined : Number(nextDue),
         ...readSummary(summary),
       },

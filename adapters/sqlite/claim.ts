@@ -1,4 +1,5 @@
 import type { ClaimReply, ClaimRequest, Delivery } from "../../src/broker.ts";
+import { markExpired } from "../kit/expiry.ts";
 import { type PerLevel, type Share, shareOut } from "../kit/levels.ts";
 import type { SqlRow } from "./driver.ts";
 import { callIfFirst, callNext, countTurn, withinKeyLimits } from "./keys.ts";
@@ -52,7 +53,7 @@ export function claimJobs(
     const rows = urgent ? [urgent] : takeAll(tables, Math.min(max, roomOf(tables, now).room), maxBytes, now);
     if (rows.length > 0) {
       deliveries = rows.map(toDelivery);
-      if (!urgent) countDeliveries(tables, rows.length, now);
+      if (!urgent) countDeliveries(tables, deliveries, now);
       // Do this first, because it makes room for the new lease.
       forgetLeases(tables, now);
       startLease(
@@ -63,6 +64,7 @@ export function claimJobs(
       );
     }
   }
+  if (tables.state.rules.rate !== undefined) deliveries = markExpired(deliveries, now);
   const nextAt = deliveries.length < max ? nextClaimAt(tables, now) : undefined;
   return { deliveries, nextDueMs: nextAt === undefined ? undefined : Math.max(0, nextAt - now) };
 }

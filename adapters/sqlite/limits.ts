@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { QueueRules } from "../../src/broker.ts";
+import type { Delivery, QueueRules } from "../../src/broker.ts";
+import { willBeDropped } from "../kit/expiry.ts";
 import { roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { applyNewRate, callAll } from "./keys.ts";
 import { UNTIL_RESUME } from "./state.ts";
@@ -43,10 +44,11 @@ export function roomOf({ sql, queue, state }: Tables, now: number): { room: numb
 }
 
 /** Call when jobs were claimed, so that they count for the queue's rate. */
-export function countDeliveries({ sql, queue, state }: Tables, jobs: number, now: number): void {
+export function countDeliveries({ sql, queue, state }: Tables, jobs: readonly Delivery[], now: number): void {
   const { rate } = state.rules;
   if (rate === undefined) return;
-  state.recent = withDeliveries(rate, state.recent, jobs, now);
+  const starting = jobs.filter((job) => !willBeDropped(job, now));
+  state.recent = withDeliveries(rate, state.recent, starting.length, now);
   sql.setRecent.run(JSON.stringify(state.recent), queue);
 }
 

@@ -215,6 +215,17 @@ export function isFinal({ error, next }: StepRecord): boolean {
   return error === undefined || next !== undefined;
 }
 
+/** A job can run after its expiry only if it has saved one of these: `run`, or one that `outlivesExpiry` reads. */
+export const FIELDS_PAST_EXPIRY: readonly (keyof Saved)[] = [
+  "run",
+  "wasDead",
+  "steps",
+  "records",
+  "progress",
+  "output",
+  "waits",
+];
+
 /** True if the job must run even after its `expiresMs`: a part of its work is done, or it was redriven. */
 export function outlivesExpiry(text: string | undefined): boolean {
   const { wasDead = false, steps = {}, records = {}, progress, output, waits } = readSaved(text);

@@ -8,7 +8,10 @@
 export interface QueueRules {
   /** The most jobs that run at the same time. All jobs that leases hold count. Needs `limits`. */
   readonly running?: number | undefined;
-  /** The most jobs that start in any period. Each delivery counts, also a released one. Needs `rate`. */
+  /**
+   * The most jobs that start in any period. Each delivery counts, also a released one. Eddy's own adapters may
+   * leave out expired jobs. Needs `rate`.
+   */
   readonly rate?: Rate | undefined;
   /** Rules for the jobs of each key. Needs `keys`. */
   readonly perKey?: KeyRules | undefined;

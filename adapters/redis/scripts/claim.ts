@@ -1,3 +1,4 @@
+import { EXPIRES_HEADER, FIELDS_PAST_EXPIRY } from "../../kit/core.ts";
 import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
 import { MAX_STEP_JOBS } from "../steps.ts";
 import { lua } from "./lua.ts";
@@ -88,6 +89,28 @@ local function claimed_before(request)
   return with_appended(request.id, held, 1)
 end
 
+-- See willBeDropped in kit/expiry.ts, which must be true wherever this is.
+local function will_be_dropped(record)
+  local at = header_at(record, '${EXPIRES_HEADER}')
+  local expires_ms = at and tonumber(string.match(record, '^(%d+)"', at) or '')
+  if not (expires_ms and level_of(record)) then return false end
+  local _, enqueued_at = read(record)
+  if now() - tonumber(enqueued_at) <= expires_ms then return false end
+  local fields = string.sub(record, 1, contains(record, '\n') or #record)
+  for _, name in ipairs({'${FIELDS_PAST_EXPIRY.join("', '")}'}) do
+    if contains(fields, '"' .. name .. '\\":') then return false end
+  end
+  return true
+end
+
+local function count_starting(records)
+  local count = 0
+  for _, record in ipairs(records) do
+    if not will_be_dropped(record) then count = count + 1 end
+  end
+  return count
+end
+
 -- Returns the records as the lease holds them, with their tails. A claim replies with nothing else.
 local function store_lease(request, taken, is_free)
   local key, records = lease_key(request.id), {}
@@ -99,7 +122,7 @@ local function store_lease(request, taken, is_free)
     -- So a late copy of the claim takes nothing. A full Redis cannot remember that, and the claim goes on.
     try('SET', key, '*', 'PX', ${REMEMBER_LEASE_MS})
   else
-    if state.rules and not is_free then delivered(#records) end
+    if request.rated_at and not is_free then delivered(count_starting(records)) end
     store({'ZADD', LEASES, request.deadline, request.id}, {'ZREM', LEASES, request.id},
       {'RPUSH', key, #records, unpack(records)}, {'UNLINK', key})
     state.freed = state.freed - #records
@@ -110,6 +133,7 @@ end
 
 -- Returns the claimed records, and in how many milliseconds more jobs may be ready, or -1.
 local function claim(request)
+  request.rated_at = state.rules and rules_of(state).rate and now()
   if (state.rules or state.limited) and state.keys then open_up() end
   local found = inspected or inspect_queue(request.id)
   if state.related and not found.is_plain then

@@ -34,7 +34,8 @@ import { SIGNAL_NAMES } from "./waits.ts";
  * Reply: `ok`, the results of each settled lease, those of the renewals, the sections `stats` and `memory` of
  * INFO, the milliseconds until more jobs may be ready, the records, the field `cancelled` if leases were
  * renewed, the result of `record_summary` after a claim, and that of `write_history`. If follow-ups could not
- * reach their queues, a list follows with the id of each dead letter and the JSON of the reason.
+ * reach their queues, a list follows with the id of each dead letter and the JSON of the reason. After
+ * a claim under a rate, that list is always there, and the time of the claim follows it.
  */
 export const EXCHANGE = script(
   [
@@ -96,7 +97,8 @@ if state.has_messages and not state.refusal or (state.walk or state.outdated) an
 conclude(#records, #records < request.max and next_due ~= 0)
 announce_messages()
 local reply = exchange_reply(records, next_due, renewed, stats, memory, write_history())
-reply[#reply + 1] = change.obstacles
+reply[11] = change.obstacles or request.rated_at and {} or nil
+reply[12] = request.rated_at or nil
 return reply
 `,
   FAST_PATH,

@@ -127,8 +127,11 @@ type ValidJob = v.InferOutput<typeof JOB>;
 export const EXPIRES_HEADER = "eddy-expires-ms";
 
 /** @param now Unix milliseconds. */
-export function hasExpired({ headers, enqueuedAt }: Delivery, now: number): boolean {
-  return now - enqueuedAt > Number(headers[EXPIRES_HEADER] ?? Infinity);
+export function hasExpired(
+  job: Partial<Delivery> & Pick<Delivery, "headers" | "enqueuedAt">,
+  now: number,
+): boolean {
+  return job.isExpired ?? now - job.enqueuedAt > Number(job.headers[EXPIRES_HEADER] ?? Infinity);
 }
 
 /** The broker that the jobs are for, and the source of their ids. */
