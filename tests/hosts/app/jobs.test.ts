@@ -99,16 +99,23 @@ test("an enqueue stores what its arguments were at the call", async () => {
   await jobs.close();
 });
 
-test("options keep the methods that they inherit", async () => {
+test("options keep the methods and getters that they inherit", async () => {
   const seen: number[] = [];
   class Reporter {
     onProgress({ changed }: { changed: number }) {
       seen.push(changed);
     }
   }
+  class WithGetter {
+    #report = Reporter.prototype.onProgress;
+    get onProgress() {
+      return this.#report;
+    }
+  }
+  const derived = Object.create({ onProgress: Reporter.prototype.onProgress });
   const orders = queue("orders").workflow(async () => {});
   const jobs = create({ queues: [orders] });
-  for (const options of [new Reporter(), Object.create({ onProgress: Reporter.prototype.onProgress })]) {
+  for (const options of [new Reporter(), new WithGetter(), derived]) {
     await jobs.enqueue(orders, 1, { key: "a" });
     const { changed } = await jobs.bulk("cancel", { queue: orders, key: "a" }, options);
     expect(changed).toBeGreaterThan(0);
