@@ -71,7 +71,7 @@ describe("a lasting drain", () => {
 
   test("misses no occurrence in a backlog with a dead letter", async () => {
     const world = new BusyWorld("lasting");
-    const [bad] = await world.add(101);
+    const bad = (await world.add(101))[3];
     const work = queue("work").handle(
       (job) =>
         job.id === bad ? job.deadLetter("bad") : world.platform.sleep(job.body === "tick" ? 1 : 1_000),
