@@ -28,13 +28,13 @@ interface QueueRecord {
 
 export class AppModel {
   starts = 0;
-  /** The jobs that have neither an ack nor a dead letter. */
-  readonly open = new Set<string>();
   readonly #plan: ObjectPlan;
   readonly #clock: SimulatedPlatform;
   readonly #fail: Fail;
   readonly #queues = new Map<string, QueueRecord>();
   readonly #effects = new Set<string>();
+  /** The jobs that were enqueued after the broker's fault. */
+  readonly #afterFault = new Set<string>();
   /** The mails that their service has not seen. */
   readonly #mails = new Map<string, { readonly dueAt: number; readonly ahead: number }>();
   /** The longest wait: one slow call. */
@@ -59,8 +59,8 @@ export class AppModel {
     if (plan.brokerFault) this.faulted(plan.brokerFault.fromMs, plan.brokerFault.toMs);
   }
 
-  get isDone(): boolean {
-    return this.open.size === 0 && [...this.#queues.values()].every(({ waiting }) => waiting.size === 0);
+  get hasStartedAll(): boolean {
+    return [...this.#queues.values()].every(({ waiting }) => waiting.size === 0);
   }
 
   faulted(fromMs: number, toMs: number): void {
@@ -69,7 +69,7 @@ export class AppModel {
   }
 
   enqueued(queue: string, id: string, dueAt: number): void {
-    this.open.add(id);
+    if (this.#clock.now() > (this.#plan.brokerFault?.toMs ?? Infinity)) this.#afterFault.add(id);
     this.#queue(queue).waiting.set(id, dueAt);
     if (queue === "mails") this.#mails.set(id, { dueAt, ahead: this.#mails.size });
   }
@@ -78,11 +78,11 @@ export class AppModel {
   called(queue: string, id: string, call: string): void {
     const now = this.#clock.now();
     const effect = `call ${call} of ${id}`;
-    if (this.#effects.has(effect)) this.#harmed("effectRepeated", effect);
+    if (this.#effects.has(effect)) this.#harmed(id, "effectRepeated", effect);
     this.#effects.add(effect);
     this.#mails.delete(id);
     const { plan, calledAt } = this.#queue(queue);
-    if (plan.perSecond === undefined || this.#hadFault) return;
+    if (plan.perSecond === undefined || plan.fetches !== "once" || this.#hadFault) return;
     calledAt.push(now);
     // Uneven round trips can move the calls of two periods into one.
     const burst = calledAt.filter((at) => at > now - 1_000).length;
@@ -97,14 +97,13 @@ export class AppModel {
     if (type === "finished" || type === "abandoned" || type === "lost") {
       if (queue.running.delete(jobId)) queue.movedAt = this.#clock.now();
     }
-    if (type === "lost") this.#harmed("leaseNotRenewed", `${jobId} has lost its lease`);
+    if (type === "lost") this.#harmed(jobId, "leaseNotRenewed", `${jobId} has lost its lease`);
+    if (queue.plan.fetches === "hangs") return;
     if (type === "runError" || (type === "finished" && ["retry", "dead"].includes(event.verdict)))
-      this.#harmed("attemptFailed", `${jobId}: ${event.error?.message}`);
-    if (type === "started" && event.attempt > 1) this.#harmed("attemptFailed", `${jobId} starts again`);
-    if (type === "settled" && ["ack", "dead"].includes(event.verdict)) {
-      this.open.delete(jobId);
-      this.#mails.delete(jobId);
-    }
+      this.#harmed(jobId, "attemptFailed", `${jobId}: ${event.error?.message}`);
+    if (type === "started" && event.attempt > 1)
+      this.#harmed(jobId, "attemptFailed", `${jobId} starts again`);
+    if (type === "settled" && event.verdict === "dead") this.#mails.delete(jobId);
   }
 
   /** Call every second. */
@@ -157,9 +156,10 @@ export class AppModel {
     }
   }
 
-  /** Only a fault of the broker excuses harm to a job. A lost alarm does not. */
-  #harmed(...violation: Parameters<Fail>): void {
-    if (!this.#hadFault || this.#plan.brokerFault === undefined) this.#fail(...violation);
+  /** Only a fault of the broker excuses harm, and only to jobs that came before its end. */
+  #harmed(id: string, ...violation: Parameters<Fail>): void {
+    if (!this.#hadFault || this.#plan.brokerFault === undefined || this.#afterFault.has(id))
+      this.#fail(...violation);
   }
 
   #queue(name: string): QueueRecord {

@@ -1,6 +1,6 @@
 /**
- * Generates busy apps for the object of `EDDY_DRAINS`. Their services are healthy, and each timeout is well
- * above its handler's own time.
+ * Generates busy apps for the object of `EDDY_DRAINS`. Each timeout is well above its handler's own time,
+ * unless the queue's service hangs.
  *
  * @module
  */
@@ -15,10 +15,21 @@ export type Range = readonly [least: number, most: number];
 export interface AppQueue {
   readonly name: string;
   /** How a handler makes its calls. With `never` it waits as long for something else. */
-  readonly fetches: "once" | "late" | "series" | "parallel" | "never" | "steps" | "batch";
+  readonly fetches:
+    | "once"
+    | "late"
+    | "series"
+    | "parallel"
+    | "sometimes"
+    | "never"
+    | "hangs"
+    | "steps"
+    | "batch";
   readonly callMs: Range;
   readonly concurrency: number;
   readonly timeoutMs?: number | undefined;
+  /** How long it waits for a full batch. */
+  readonly waitMs?: number | undefined;
   readonly perSecond?: number | undefined;
   readonly keys?: readonly string[] | undefined;
   /** The interval of its schedule, whose jobs end at once. */
@@ -95,7 +106,7 @@ function generateQueues(dice: Dice, busyMs: number): AppQueue[] {
   const maybe = <T>(share: number, value: T) => (dice.chance(share) ? value : undefined);
   const arrivals = (times: number, most: number): Arrival[] =>
     Array.from({ length: times }, () => ({ atMs: dice.whole(0, busyMs), count: dice.whole(1, most) }));
-  const fetches = dice.pick(["once", "once", "once", "late", "series", "parallel", "never"] as const);
+  const fetches = dice.pick(["once", "once", "sometimes", "late", "series", "parallel", "never"] as const);
   const concurrency = dice.pick(fetches === "never" ? [1, 8] : [1, 4, 8, 20]);
   const queues: (AppQueue | undefined)[] = [
     maybe(0.9, {
@@ -146,9 +157,28 @@ function generateQueues(dice: Dice, busyMs: number): AppQueue[] {
       name: "pushes",
       fetches: "batch",
       callMs: [20, 300],
+      waitMs: maybe(0.5, 1_000),
       concurrency: dice.pick([1, 3]),
       timeoutMs: 5_000,
       arrivals: arrivals(2, 12),
+    }),
+    maybe(0.25, {
+      name: "translations",
+      fetches: dice.pick(["once", "late", "steps", "batch"] as const),
+      callMs: [1_000, 6_000],
+      concurrency: dice.pick([2, 10]),
+      timeoutMs: 10_000,
+      perSecond: maybe(0.3, 1),
+      arrivals: arrivals(1, 12),
+    }),
+    maybe(0.1, {
+      name: "pings",
+      fetches: "hangs",
+      // Its calls never end, but may hold up others no longer than a slow call does.
+      callMs: [10_000, 10_000],
+      concurrency: 10,
+      timeoutMs: 5_000,
+      arrivals: arrivals(1, 8),
     }),
     ...Array.from({ length: dice.pick([0, 1, 5]) }, (_, index) => ({
       name: `rare${index}`,

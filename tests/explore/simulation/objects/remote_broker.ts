@@ -21,7 +21,8 @@ export class RemoteBroker {
   readonly #object: SimulatedObject;
   readonly #trace: (line: () => string) => void;
   readonly #dice: Dice;
-  readonly #setUp = new Map<string, Required<BrokerQueue>>();
+  readonly #setUp = new Set<string>();
+  readonly #queues = new Map<string, Required<BrokerQueue>>();
   #probes = 0;
 
   constructor(plan: ObjectPlan, object: SimulatedObject, trace: (line: () => string) => void) {
@@ -57,6 +58,21 @@ export class RemoteBroker {
     return broker;
   }
 
+  async hasJobs(): Promise<boolean> {
+    for (const { name } of this.#plan.queues) {
+      const { ready, delayed, held } = await (await this.#open(name)).sizes();
+      if (ready + delayed + held > 0) return true;
+    }
+    return false;
+  }
+
+  async #open(name: string): Promise<Required<BrokerQueue>> {
+    const opened = this.#queues.get(name) ?? (this.engine.queue(name, SETTINGS) as Required<BrokerQueue>);
+    if (!this.#queues.has(name)) await opened.open();
+    this.#queues.set(name, opened);
+    return opened;
+  }
+
   async #travel<T>(name: string, verb: string, call: () => Promise<T>): Promise<T> {
     const { clock } = this.#object;
     const { brokerFault: fault, latencyMs } = this.#plan;
@@ -76,13 +92,9 @@ export class RemoteBroker {
   }
 
   async #outlook({ name, digest, isSetUp }: SurveyedQueue): Promise<QueueOutlook> {
-    if (isSetUp) {
-      const opened = this.engine.queue(name, SETTINGS) as Required<BrokerQueue>;
-      await opened.open();
-      this.#setUp.set(name, opened);
-    }
-    const known = this.#setUp.get(name);
-    if (known === undefined) return { kind: "unknown" };
+    if (isSetUp) this.#setUp.add(name);
+    if (!this.#setUp.has(name)) return { kind: "unknown" };
+    const known = await this.#open(name);
     const { ready, held, delayed } = await known.sizes();
     if (ready + held > 0) return { kind: "busy" };
     // No job is ready, so this claim only reads the due times.

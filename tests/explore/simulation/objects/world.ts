@@ -86,12 +86,18 @@ export class ObjectWorld {
 
   async #untilDone(): Promise<void> {
     const [{ clock }, { busyMs }, model] = [this.object, this.#plan, this.#model];
-    while (clock.now() <= busyMs || !model.isDone) {
-      if (clock.now() > busyMs + REST_MS) return this.#fail("noProgress", `left: ${[...model.open]}`);
+    while (clock.now() <= busyMs || !model.hasStartedAll || (await this.#broker.hasJobs())) {
+      if (clock.now() > busyMs + REST_MS) return this.#fail("noProgress", "jobs are left");
       if (clock.now() % CRON_MS === 0) this.object.poke();
       await clock.sleep(1_000);
       model.checkWaits();
     }
+    if (this.#plan.queues.some(({ everyMs }) => everyMs !== undefined)) return;
+    await clock.sleep(CRON_MS);
+    const bill = () => this.#broker.calls + this.object.alarm.writes;
+    const before = bill();
+    await clock.sleep(CRON_MS);
+    if (bill() > before) this.#fail("idling", "the object does not rest after the last job");
   }
 
   async #arrive(plan: AppQueue, { atMs, count, delayMs = 0, isSilent }: Arrival): Promise<void> {
