@@ -12,6 +12,8 @@ import type { World } from "./world.ts";
 
 /** At least this many of a queue's last handler calls in the drain are recent. */
 const RECENT_CALLS = 8;
+/** An extreme job costs this many times as much as any other, and this share of the budget. */
+const EXTREME = { factor: 3, share: 0.1 };
 /** A drain that knows nothing of a queue must be ready for jobs with this many requests. */
 const MUCH_REQUESTS = 5;
 /** With this many requests, a drain has no reason to run a job alone. */
@@ -116,17 +118,21 @@ export class StartChecks {
     return this.#succeeded.filter((call) => call.queue === queue).slice(-RECENT_CALLS);
   }
 
+  /** Leaves out a lone extreme cost, if the drain knows another to compare it with. */
+  #costliest(costs: readonly number[], budget = Number.POSITIVE_INFINITY): number {
+    const [most = 0, second = this.#mayHaveMemo ? 0 : most] = costs.toSorted((a, b) => b - a);
+    return most > EXTREME.factor * second && most > EXTREME.share * budget ? second : most;
+  }
+
   /** A smaller batch may be quicker, and a larger one need not be slower. */
   #expectedMs(queue: string, jobs: number): number {
-    return Math.max(
-      0,
-      ...this.#recent(queue).map(({ ms, records }) => ms * Math.min(1, jobs / records.length)),
-    );
+    const times = this.#recent(queue).map(({ ms, records }) => ms * Math.min(1, jobs / records.length));
+    return this.#costliest(times, this.#drain.plan.maxMs);
   }
 
   #expectedRequests({ queue, records, requests }: Pick<Call, "queue" | "records" | "requests">): number {
     const perJob = this.#recent(queue).map((call) => call.requests / call.records.length);
-    if (perJob.length > 0) return Math.max(...perJob) * records.length;
+    if (perJob.length > 0) return this.#costliest(perJob, this.#drain.plan.maxRequests) * records.length;
     return this.#mayHaveMemo ? 0 : Math.min(requests, MUCH_REQUESTS * records.length);
   }
 }

@@ -67,7 +67,8 @@ export const PROMISES = {
   upkeepBehind: "drains delete dead letters as fast as jobs die",
   deletedUnjustly: "a worker deletes a dead letter only for `keepDead`, and redrives it only after a success",
   waitsForBlocked: "a drain does not wait for a blocked run",
-  uncoveredStart: "the budget covers each job that starts and all running ones, at the highest recent cost",
+  uncoveredStart:
+    "the budget covers each job that starts and all running ones, at the highest recent cost but a lone extreme",
   cutShort: "a drain finishes its jobs, unless one costs more than it had to expect",
   noFirstJob: "a drain's first job always starts",
   aloneInVain: "with ample requests, no job runs alone before one was cut short",
