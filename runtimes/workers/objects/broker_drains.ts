@@ -53,6 +53,8 @@ const NEAR_MS = 2_000;
 const EVENT_MS = 15_000;
 /** Due times vary with the broker's latency. The alarm is not moved by less than this, in milliseconds. */
 const SLACK_MS = 250;
+/** The events after which a job needs no more of its drain's time. */
+const JOB_ENDS: ReadonlySet<string> = new Set(["finished", "cancelled", "lost", "abandoned"]);
 
 export class BrokerDrains {
   readonly alarm: ObjectAlarm;
@@ -172,7 +174,7 @@ export class BrokerDrains {
     const deadline = (): number => platform.now() + platform.limits.wallMs;
     const definition = withListener(this.#once.of(this.#options.definition()), (event) => {
       if (event.type === "started") deadlines.set(`${event.queue} ${event.jobId}`, deadline());
-      if (event.type === "finished") deadlines.delete(`${event.queue} ${event.jobId}`);
+      if ("jobId" in event && JOB_ENDS.has(event.type)) deadlines.delete(`${event.queue} ${event.jobId}`);
     });
     const until = (): number | undefined =>
       budget.maxMs === undefined ? (deadlines.values().next().value ?? deadline()) : undefined;

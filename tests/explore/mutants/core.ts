@@ -473,7 +473,7 @@ export const CORE: readonly Mutant[] = [
     name: "own-jobs-count",
     loses: "a drain plans with the times of its own jobs, not of earlier ones",
     file: "src/loop/budget/budget.ts",
-    search: "queue.claimSize.ownAverageMs,\n      requestsPerJob",
+    search: "this.costsOf(queue).usualMs(queue),\n      requestsPerJob",
     replace: "queue.claimSize.averageMs,\n      requestsPerJob",
     tests: ["tests/core/loop/drain_of_time.test.ts", "tests/core/loop/drain_of_requests.test.ts"],
   },

@@ -58,8 +58,8 @@ export const WORKERS: readonly Mutant[] = [
     name: "workers-finished-deadline",
     loses: "a job that has finished no longer limits the time of an object's drain",
     file: "runtimes/workers/objects/broker_drains.ts",
-    search: 'if (event.type === "finished") deadlines.delete(',
-    replace: 'if (event.type === "finished") deadlines.has(',
+    search: '["finished", "cancelled",',
+    replace: '["cancelled",',
     tests: ["tests/hosts/workers/object_rules.test.ts"],
   },
   {

@@ -354,7 +354,7 @@ describe("a broker's object", () => {
     expect(drains).toBe(4);
   });
 
-  test("runs an hour of long jobs in one drain, and starts each once", async () => {
+  test("runs an hour of long jobs in one drain, although the first is cancelled as it runs", async () => {
     const reports = [];
     const videos = queue<number>("videos").handle((job) => object.clock.sleep(job.body), { concurrency: 2 });
     const object = new SimulatedObject(
@@ -371,10 +371,12 @@ describe("a broker's object", () => {
     const { clock } = object;
     const broker = new MemoryBroker({ now: () => clock.now(), wallNow: () => clock.wallNow() });
     const producer = new Producer({ broker, platform: clock });
-    for (let n = 0; n < 40; n++) await producer.enqueue(videos, (1 + (n % 5)) * 60_000);
+    for (let n = 0; n < 40; n++) await producer.enqueue(videos, (1 + (n % 5)) * 60_000, { id: `v${n}` });
     object.poke();
+    await clock.pass(5_000);
+    await producer.cancel(videos, "v0");
     await clock.pass(70 * 60_000);
-    expect(reports).toMatchObject([{ jobs: 40, acked: 40, stopped: "empty" }]);
+    expect(reports).toMatchObject([{ jobs: 40, acked: 39, cancelled: 1, stopped: "empty" }]);
   });
 });
 

@@ -28,6 +28,7 @@ export class ObjectWorld {
   /** The first violation of each promise. The world goes on, so that one fault hides no other. */
   readonly #violations = new Map<Promised, Violation>();
   #jobs = 0;
+  #doneAt: number | undefined;
 
   constructor(plan: ObjectPlan, print?: (line: string) => void) {
     this.#plan = plan;
@@ -77,7 +78,7 @@ export class ObjectWorld {
     const what = [...this.#violations.values()].map(({ message }) => message).join("\n  ");
     return {
       seed: this.#plan.seed,
-      ms: clock.now(),
+      ms: this.#doneAt ?? clock.now(),
       starts: this.#model.starts,
       requests: this.#broker.calls,
       ...(promised && { promised, alsoBroken, what }),
@@ -92,7 +93,12 @@ export class ObjectWorld {
       await clock.sleep(1_000);
       model.checkWaits();
     }
-    if (this.#plan.queues.some(({ everyMs }) => everyMs !== undefined)) return;
+    this.#doneAt = clock.now();
+    if (this.#plan.queues.every(({ everyMs }) => everyMs === undefined)) await this.#checkRest();
+  }
+
+  async #checkRest(): Promise<void> {
+    const { clock } = this.object;
     await clock.sleep(CRON_MS);
     const bill = () => this.#broker.calls + this.object.alarm.writes;
     const before = bill();
