@@ -58,3 +58,10 @@ test.each(["503", "silence"] as const)(
   },
   60_000,
 );
+
+test("a queue that the broker refused for a moment goes on, beside a long job", async () => {
+  const brokerFault = { kind: "refusal", fromMs: 4_000, toMs: 6_000, share: 1 } as const;
+  const arrivals = [1_000, 5_000].map((atMs) => ({ atMs, count: 1 }));
+  const queues = [LONG, { ...IDLE, arrivals }, { ...IDLE, name: "unopened", arrivals: arrivals.slice(1) }];
+  expect(await violationsOf({ brokerFault, queues })).toBeUndefined();
+});

@@ -50,7 +50,7 @@ export interface Arrival {
 }
 
 export interface BrokerFault {
-  readonly kind: "503" | "silence";
+  readonly kind: "503" | "silence" | "refusal" | "lost reply";
   readonly fromMs: number;
   readonly toMs: number;
   /** The share of the requests that fail. */
@@ -82,9 +82,9 @@ export interface ObjectPlan {
 export function generateObjectPlan(seed: number): ObjectPlan {
   const dice = new Dice(seed, "object");
   const fault = dice.pick(["none", "none", "none", "outage", "errors", "alarm"]);
-  const busyMs = fault === "none" ? dice.whole(20_000, 70_000) : CRON_MS + 40_000;
   const fromMs = dice.whole(0, 25_000);
-  const toMs = fromMs + dice.whole(500, dice.pick([8_000, 34_000]));
+  const toMs = fromMs + dice.whole(500, dice.pick([8_000, 8_000, 30_000, 70_000]));
+  const busyMs = fault === "none" ? dice.whole(20_000, 70_000) : nextCronAt(toMs) + 40_000;
   return {
     seed,
     plan: dice.pick(["free", "paid"]),
@@ -92,9 +92,16 @@ export function generateObjectPlan(seed: number): ObjectPlan {
     latencyMs: [1, dice.pick([3, 10, 30])],
     busyMs,
     ...(fault === "outage" && {
-      brokerFault: { kind: dice.pick(["503", "503", "silence"]), fromMs, toMs, share: 1 },
+      brokerFault: { kind: dice.pick(["503", "503", "silence", "refusal"]), fromMs, toMs, share: 1 },
     }),
-    ...(fault === "errors" && { brokerFault: { kind: "503", fromMs, toMs, share: dice.pick([0.2, 0.5]) } }),
+    ...(fault === "errors" && {
+      brokerFault: {
+        kind: dice.pick(["503", "503", "lost reply"]),
+        fromMs,
+        toMs,
+        share: dice.pick([0.2, 0.5]),
+      },
+    }),
     ...(fault === "alarm" && {
       alarmFault: { fromMs, count: dice.pick([1, 1, 2]), lateMs: dice.pick([undefined, 1_500, 50_000]) },
     }),

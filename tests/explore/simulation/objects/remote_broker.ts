@@ -7,7 +7,7 @@ import { wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../../../adapters/memory.ts";
 import type { Broker, BrokerQueue, QueueOutlook, SurveyedQueue } from "../../../../src/broker.ts";
 import { defaultSettings, queue } from "../../../../src/define/queue.ts";
-import { BrokerError } from "../../../../src/errors.ts";
+import { BrokerError, BrokerRefusedError } from "../../../../src/errors.ts";
 import { Dice } from "../dice.ts";
 import type { ObjectPlan } from "./plan.ts";
 import type { SimulatedObject } from "./runtime.ts";
@@ -82,8 +82,10 @@ export class RemoteBroker {
     this.#trace(() => `-> ${verb} ${name}${isStruck ? ` [${fault.kind}]` : ""}`);
     const oneWayMs = this.#dice.whole(...latencyMs);
     if (isStruck) {
+      if (fault.kind === "lost reply") await call();
       await clock.sleep(fault.kind === "silence" ? SETTINGS.requestTimeoutMs : 2 * oneWayMs);
-      throw new BrokerError("simulated", verb, `The request met with ${fault.kind}`);
+      const Failure = fault.kind === "refusal" ? BrokerRefusedError : BrokerError;
+      throw new Failure("simulated", verb, `Planned fault: ${fault.kind}`);
     }
     await clock.sleep(oneWayMs);
     const reply = await call();
