@@ -44,3 +44,12 @@ export function jsonLine(bench: string, row: Row): string {
     ratio: row.ratio ?? null,
   });
 }
+
+/** Prints a table with a column for each title, and a row for each figure. */
+export function printColumns(columns: readonly (readonly [string, Record<string, number>])[]): void {
+  const rows: Record<string, Record<string, string>> = {};
+  for (const [title, figures] of columns)
+    for (const [name, value] of Object.entries(figures))
+      rows[name] = { ...rows[name], [title]: written(value) };
+  console.table(rows);
+}

@@ -18,6 +18,8 @@ import { AsyncLocalStorage } from "node:async_hooks";
 export interface Rules {
   readonly requests?: number | null;
   readonly connections?: number | null;
+  /** True if all events of an object share its connections. Cloudflare's manual leaves that open. */
+  readonly sharedConnections?: boolean;
   readonly wallMs?: number | null;
   /** The most nested invocations. Cloudflare allows 16. */
   readonly depth?: number;
@@ -58,11 +60,10 @@ interface Invocation {
   requests: number;
   refused: number;
   objectCalls: number;
-  open: number;
+  readonly connections: { open: number; readonly waiting: (() => void)[] };
   mostOpen: number;
   /** The responses and bodies that it waits for. */
   awaited: number;
-  readonly waiting: (() => void)[];
   cut: boolean;
 }
 
@@ -197,16 +198,16 @@ async function guardedFetch(input: RequestInfo, init?: RequestInit): Promise<Res
     if (response.redirected) count();
     return watched(response);
   } finally {
-    invocation.open -= 1;
-    invocation.waiting.shift()?.();
+    invocation.connections.open -= 1;
+    invocation.connections.waiting.shift()?.();
   }
 }
 
 async function connect(invocation: Invocation): Promise<void> {
-  while (invocation.open >= (rules.connections ?? Number.POSITIVE_INFINITY))
-    await new Promise<void>((resolve) => invocation.waiting.push(resolve));
-  invocation.open += 1;
-  invocation.mostOpen = Math.max(invocation.mostOpen, invocation.open);
+  while (invocation.connections.open >= (rules.connections ?? Number.POSITIVE_INFINITY))
+    await new Promise<void>((resolve) => invocation.connections.waiting.push(resolve));
+  invocation.connections.open += 1;
+  invocation.mostOpen = Math.max(invocation.mostOpen, invocation.connections.open);
 }
 
 /** Wraps a response, so that reading its body moves the clock. */
@@ -270,6 +271,7 @@ export async function invocation<T>(
   object?: object,
   depth = 1,
 ): Promise<T> {
+  const earlier = object && rules.sharedConnections ? newestEvents.get(object) : undefined;
   const one: Invocation = {
     kind,
     depth,
@@ -278,10 +280,9 @@ export async function invocation<T>(
     requests: 0,
     refused: 0,
     objectCalls: 0,
-    open: 0,
+    connections: earlier?.connections ?? { open: 0, waiting: [] },
     mostOpen: 0,
     awaited: 0,
-    waiting: [],
     cut: false,
   };
   if (object && (rules.renews !== false || !newestEvents.has(object))) newestEvents.set(object, one);
