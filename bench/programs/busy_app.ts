@@ -1,6 +1,6 @@
 /**
  * Measures the busy app: `bun bench/programs/busy_app.ts [Redis NATS] [worker cron paid free] [--scale 1]
- * [--objects N]`. The runners of a broker run together, for about two minutes times the scale.
+ * [--objects N] [--commit EARLIER]`. A broker's runners run together, for about two minutes times the scale.
  *
  * `paid` and `free` have `EDDY_DRAINS`. With `--objects`, the summaries get that many objects of their own.
  *
@@ -10,10 +10,15 @@ import { parseArgs } from "node:util";
 import { runBusyApp } from "../../tests/hosts/busy/busy_app.ts";
 import { BROKERS, RUNNERS, type Setup } from "../../tests/hosts/busy/deploy.ts";
 import { choose } from "../support/choices.ts";
+import { unpackForWorkers } from "../support/earlier.ts";
 import { printColumns } from "../support/table.ts";
 
 const { values, positionals } = parseArgs({
-  options: { scale: { type: "string", default: "1" }, objects: { type: "string" } },
+  options: {
+    scale: { type: "string", default: "1" },
+    objects: { type: "string" },
+    commit: { type: "string" },
+  },
   allowPositionals: true,
 });
 const [brokers, runners] = choose(
@@ -47,5 +52,7 @@ async function measure(setup: Setup): Promise<[string, Record<string, number>]> 
   return [title, column];
 }
 
+using earlier = values.commit ? unpackForWorkers(values.commit) : undefined;
+const root = earlier?.root;
 for (const broker of brokers)
-  printColumns(await Promise.all(runners.map((runner) => measure({ broker, runner, options }))));
+  printColumns(await Promise.all(runners.map((runner) => measure({ broker, runner, options, root }))));

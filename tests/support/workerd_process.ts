@@ -6,7 +6,7 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 
 /** Returns the ids of those that are running or stopped. */
-function ownWorkerds(): number[] {
+export function ownWorkerds(): number[] {
   if (existsSync("/proc/self")) return readdirSync("/proc").filter(isOwn).map(Number);
   // macOS has no /proc, and small Linux images have no pgrep.
   const { stdout } = Bun.spawnSync(["pgrep", "-P", String(process.pid), "-x", "workerd"]);

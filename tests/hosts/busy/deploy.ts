@@ -19,8 +19,8 @@ export interface Setup {
   readonly runner: (typeof RUNNERS)[number];
   /** Further options of `createJobs`. */
   readonly options?: object;
-  /** The version of Eddy that workerd runs. Default: this checkout. */
-  readonly root?: string;
+  /** The folder with the version of Eddy to run. Default: this checkout. */
+  readonly root?: string | undefined;
 }
 
 export type App = Awaited<ReturnType<typeof deploy>>;
@@ -42,9 +42,14 @@ async function startBroker({ broker }: Setup, stack: AsyncDisposableStack): Prom
   return { EDDY_BROKER: await farAway(gateway.url, stack), EDDY_BROKER_TOKEN: gateway.token };
 }
 
-async function onBun(file: string, env: Env, stack: AsyncDisposableStack): Promise<Host> {
+async function onBun(
+  file: string,
+  env: Env,
+  stack: AsyncDisposableStack,
+  { root = ROOT }: Setup,
+): Promise<Host> {
   const start = (...args: string[]) =>
-    stack.use(new RunningCommand([process.execPath, ...args], { cwd: ROOT, env: { ...env, NO_COLOR: "1" } }));
+    stack.use(new RunningCommand([process.execPath, ...args], { cwd: root, env: { ...env, NO_COLOR: "1" } }));
   const worker = start("runtimes/bun/main.ts", "worker", file);
   const server = start(
     "-e",

@@ -4,10 +4,30 @@ import { callService, options, settings, workerOf } from "./inside.ts";
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Waits and calls the service, as far as the body says so. It ignores `job.signal`. */
-async function work({ queue, body }) {
+/** Waits and calls the service, as far as the body says so. It notices a timeout only afterwards. */
+async function work({ queue, body, signal }) {
   if (body.sleepMs) await sleep(body.sleepMs);
   if ("name" in body) await callService(queue, body);
+  signal.throwIfAborted();
+}
+
+let backlog = null;
+
+/** Prints how long a backlog of `body.of` jobs took from its first start, and how many ran at once. */
+async function timedWork(job) {
+  backlog ??= { startedAt: Date.now(), left: job.body.of, running: 0, atOnce: 0 };
+  backlog.atOnce = Math.max(backlog.atOnce, ++backlog.running);
+  await work(job);
+  backlog.running -= 1;
+  if (--backlog.left > 0) return;
+  console.log(`BACKLOG ${JSON.stringify({ ms: Date.now() - backlog.startedAt, atOnce: backlog.atOnce })}`);
+  backlog = null;
+}
+
+/** Makes one call, which names all jobs of the batch. */
+function workOnBatch(batch) {
+  const [{ queue, body, signal }] = batch;
+  return work({ queue, signal, body: { ...body, name: batch.map((job) => job.body.name).join() } });
 }
 
 /** Makes five requests that the service holds, and uses `jobs` meanwhile. */
@@ -25,15 +45,11 @@ async function useJobs(job) {
 
 const HANDLERS = {
   job: (one, given) => one.handle(work, given),
+  timed: (one, given) => one.handle(timedWork, given),
   usesJobs: (one, given) => one.handle(useJobs, given),
   step: (one, { timeout, ...given }) =>
     one.workflow((run) => run.step("call", () => callService(one.name, run.body), { timeout }), given),
-  /** Makes one call, which names all jobs of the batch. */
-  batch: (one, given) =>
-    one.handleBatch(
-      (batch) => callService(one.name, { ...batch[0].body, name: batch.map(({ body }) => body.name).join() }),
-      given,
-    ),
+  batch: (one, given) => one.handleBatch(workOnBatch, given),
 };
 
 export const jobs = createJobs({
