@@ -77,6 +77,10 @@ export interface Host extends WorkMethods {
   waitUntil(work: Promise<unknown>): boolean;
   /** False if the jobs run without drains, or must not run in this deployment. */
   needsWake(): boolean;
-  /** Tells the object that runs the drains, if there is one, of a change. Does not wait, and never throws. */
-  poke?(isInTransaction?: boolean): void;
+  /**
+   * Reports a change to the objects that run the drains, if there are any. Does not wait, and never throws.
+   *
+   * @param queue the only queue that may have new work. Default: any.
+   */
+  poke?(queue?: string, isInTransaction?: boolean): void;
 }

@@ -36,7 +36,7 @@ interface App {
 export function lazyProducer(produce: Host["produce"], app: App, isInTransaction = false): ProducerMethods {
   const { headers, waking } = app;
   const call = async <Name extends MethodName>(name: Name, given: ArgumentsOf<Name>): Promise<unknown> => {
-    const { writes, enqueues, ifUnused } = METHODS[name];
+    const { writes, staysInQueue, enqueues, ifUnused } = METHODS[name];
     const args = snapshot(name, headers ? withHeaders(name, given, headers) : given);
     const queue = args[0] as QueueName;
     let result: unknown;
@@ -49,7 +49,8 @@ export function lazyProducer(produce: Host["produce"], app: App, isInTransaction
         await waking.changed([], isInTransaction);
       throw error;
     }
-    if (writes) await waking.changed(enqueues?.(...args), isInTransaction);
+    const only = staysInQueue?.(...args) ? queue.name : undefined;
+    if (writes) await waking.changed(enqueues?.(...args), isInTransaction, only);
     if (enqueues) app.onEnqueued(queue);
     return result;
   };

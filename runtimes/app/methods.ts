@@ -22,6 +22,8 @@ export type ResultOf<Name extends MethodName> = Awaited<ReturnType<Producer[Name
 export interface Method<Name extends MethodName> {
   /** True if it may leave work for a drain. */
   readonly writes: boolean;
+  /** True if that work can only be in the queue that the call names. Default false. */
+  readonly staysInQueue?: (...args: ArgumentsOf<Name>) => boolean;
   /**
    * The data that the method reaches. It decides how `jobs.for(key)` offers it:
    * - `named`: only what the caller names.
@@ -43,17 +45,20 @@ export interface Method<Name extends MethodName> {
 
 const READS = { writes: false, covers: "named" } as const;
 const WRITES = { writes: true, covers: "named" } as const;
+const WRITES_IN_QUEUE = { ...WRITES, staysInQueue: (): boolean => true } as const;
 const nothing = (): undefined => undefined;
 
 export const METHODS: { readonly [Name in MethodName]: Method<Name> } = {
   enqueue: {
-    ...WRITES,
+    ...WRITES_IN_QUEUE,
     copy: (queue, body, options) => [queue, new EncodedBody(queue, body), copy(options)],
     eachJob: (change, queue, body, options) => [queue, body, change(options, queue)],
     enqueues: (_, __, options) => [options],
   },
   enqueueMany: {
     ...WRITES,
+    // A group may be complete at once.
+    staysInQueue: (_, __, group) => group === undefined,
     copy: (queue, jobs, group) => [
       queue,
       changeAll(jobs, queue, copyJob),
@@ -67,19 +72,19 @@ export const METHODS: { readonly [Name in MethodName]: Method<Name> } = {
     enqueues: (_, jobs) => jobs,
   },
   enqueueRaw: {
-    ...WRITES,
+    ...WRITES_IN_QUEUE,
     copy: (queue, jobs, requestId) => [queue, changeAll(jobs, queue, copyRawJob), requestId],
     eachJob: (change, queue, jobs, requestId) => [queue, changeAll(jobs, queue, change), requestId],
     enqueues: (_, jobs) => jobs,
   },
   send: {
-    ...WRITES,
+    ...WRITES_IN_QUEUE,
     copy: (queue, id, name, value, options) =>
       changeStart(copyJob, queue, id, name, encodeMessage(id, name, value), copy(options)),
     eachJob: changeStart,
   },
   signal: {
-    ...WRITES,
+    ...WRITES_IN_QUEUE,
     copy: (queue, id, name, value) => [queue, id, name, encodeSignal(id, name, value, isWorkflow(queue))],
   },
 

@@ -32,6 +32,7 @@ import type { WorkersPlan } from "../platform/workers/limits.ts";
 import { type DefinitionSource, definitionOf } from "../workers/definition.ts";
 import { withApp, withOptions } from "./app_definition.ts";
 import { AppHeaders, type HeadersOption } from "./app_headers.ts";
+import { assertObjectsFit, OBJECT_FIELDS, type ObjectOptions, objectCounts } from "./object_options.ts";
 import { type Partitions, partitionsOf, type Variables } from "./partition_options.ts";
 import { type ReportWakeFailure, wakeFailures } from "./wake_failures.ts";
 import { type WakeOption, Waker } from "./waker.ts";
@@ -50,7 +51,7 @@ interface FromHost {
 }
 
 /** The options are the same on every runtime. */
-export interface JobsOptions extends WorkerOptions, PartitionOptions {
+export interface JobsOptions extends WorkerOptions, PartitionOptions, ObjectOptions {
   /** The queues with their handlers. An app that only enqueues needs none. */
   readonly queues?: readonly HandlerParts[];
   /** @deprecated Use `queues`, and `context` for a Worker's bindings. */
@@ -121,6 +122,8 @@ export interface Settings
   > {
   readonly log: JobsOptions["log"];
   readonly hasWorker: boolean;
+  readonly objects: ReadonlyMap<string, number>;
+  readonly locationHint: JobsOptions["locationHint"];
   readonly headers: AppHeaders | undefined;
   readonly schedules: JobsOptions["schedules"];
   readonly waker: Waker | undefined;
@@ -167,6 +170,7 @@ export function resolveSettings(
     ),
     streamSecret: v.optional(v.string("a text")),
     plan: v.optional(oneOf(["free", "paid"])),
+    ...OBJECT_FIELDS,
     budget: v.optional(options({ maxJobs: BUDGET_LIMITS.maxJobs, ...JOB_COSTS })),
     patchFetch: v.optional(flag),
     timelines: v.optional(v.array(v.string("a timeline's name"), "a list of timelines")),
@@ -190,6 +194,8 @@ export function resolveSettings(
     classes = {},
     streamSecret,
     plan = "free",
+    objects: objectsOption,
+    locationHint,
     budget = {},
     patchFetch = true,
     timelines = ["production"],
@@ -202,6 +208,8 @@ export function resolveSettings(
   const [unhandled] = (source === undefined && given.schedules?.queues) || [];
   if (unhandled)
     throw new InvalidOptionError(`Queue ${unhandled} has a schedule, but no handler here. Add it to queues`);
+  const objects = objectCounts(objectsOption);
+  if (queues !== undefined) assertObjectsFit(objects, source as WorkerDefinition);
   const headers = headersOption && new AppHeaders(headersOption, newContext());
   const wakeFailed = wakeFailures(harmless(given.log ?? consoleLog), onError);
   return {
@@ -214,6 +222,8 @@ export function resolveSettings(
     broker: broker || undefined,
     streamSecret,
     plan,
+    objects,
+    locationHint,
     budget,
     patchFetch,
     timelines,
@@ -223,6 +233,7 @@ export function resolveSettings(
       if (source === undefined)
         throw new InvalidOptionError("These jobs have no handlers. Pass queues to createJobs");
       const definition = withOptions(definitionOf(source, env), queues ? {} : workerOptions);
+      if (queues === undefined) assertObjectsFit(objects, definition);
       const createContext = context && ((job: ContextRequest) => context({ ...job, env, waitUntil }));
       const own = withListener(withApp(definition, { createContext, headers, onFailure }), on);
       const { maxJobs } = budget;

@@ -32,8 +32,13 @@ export interface Waking {
    * Call after a change that may have left work. Never rejects.
    *
    * @param jobs the options of the jobs that it has enqueued.
+   * @param queue the only queue that may have new work. Default: any.
    */
-  changed(jobs?: readonly (EnqueueOptions | undefined)[], isInTransaction?: boolean): Promise<void>;
+  changed(
+    jobs?: readonly (EnqueueOptions | undefined)[],
+    isInTransaction?: boolean,
+    queue?: string,
+  ): Promise<void>;
   /** Returns the dashboard's route, which also reports its changes. */
   route(route: RouteHandler): RouteHandler;
 }
@@ -42,8 +47,8 @@ export function waking({ waker }: Settings, host: () => Host, partition?: string
   let known: Platform | undefined;
   const platform = (): Platform => (known ??= host().platform());
   const needed = (): Waker | undefined => (waker && host().needsWake() ? waker : undefined);
-  const changed: Waking["changed"] = async (jobs = [], isInTransaction = false) => {
-    host().poke?.(isInTransaction);
+  const changed: Waking["changed"] = async (jobs = [], isInTransaction = false, queue) => {
+    host().poke?.(queue, isInTransaction);
     const own = needed();
     if (own === undefined) return;
     const now = platform().wallNow();

@@ -34,9 +34,12 @@ export interface HttpApiOptions<Env> extends InvocationOptions<Env> {
   readonly http?: Pick<AppOptions, "maxBodyBytes" | "maxRequestBytes" | "maxLines">;
 }
 
+/** The routes that only bring work to the queue in their path. */
+const ONE_QUEUE = /^\/v1\/queues\/([^/]+)\/(?:jobs|batch|jobs\/[^/]+\/(?:signals|messages)\/[^/]+)$/;
+
 interface AppHooks {
-  /** Called after a request that may have changed something. */
-  changed?(): void;
+  /** Called after a request that may have changed something, with its queue if no other can have new work. */
+  changed?(queue?: string): void;
   /** Adds the app's checks to the doctor's. */
   inspect?(request: Request, broker: Broker, platform: Platform): Promise<readonly Finding[]>;
 }
@@ -73,7 +76,8 @@ export function httpApi<Env>(
         ...(options.dashboard === undefined ? {} : { dashboard: options.dashboard }),
       });
       const response = await fetch(request);
-      if (mayHaveChanged(request, response)) changed?.();
+      if (mayHaveChanged(request, response))
+        changed?.(ONE_QUEUE.exec(getPath(request))?.[1]?.replace(/%3a/gi, ":"));
       if (mayHaveBroughtWork(request, response)) platform.keepAlive(invocations.pokeConsumer(env));
       return response;
     };

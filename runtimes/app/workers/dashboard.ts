@@ -46,7 +46,7 @@ export function routeWithFiles(jobs: BaseJobs, files: Hono, options: DashboardOp
         token: () => token,
         readToken: () => readToken,
       },
-      { changed: () => host.poke?.(), inspect: (...args) => checkDrains(host.settings, ...args) },
+      { changed: (queue) => host.poke?.(queue), inspect: (...args) => checkDrains(host.settings, ...args) },
     );
     return (request) => api(request, host.env, ctx);
   };

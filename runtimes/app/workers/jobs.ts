@@ -8,7 +8,7 @@ import { envContext } from "../../platform/workers/env_context.ts";
 import { unpatchFetch } from "../../platform/workers/request_meter.ts";
 import { type BaseJobs, type JobsParts, jobsOn } from "../jobs.ts";
 import type { JobsOptions } from "../options.ts";
-import { pokingHost } from "./drains/pokes.ts";
+import { pokingHost } from "./drains/poking_host.ts";
 import { type ConnectUrl, type WorkersHost, workersHost } from "./host.ts";
 import { type ChooseRehearsed, rehearse } from "./rehearsal/rehearse.ts";
 
@@ -22,7 +22,7 @@ export function workersJobs(
   const parts = jobsOn(
     (settings) => {
       rehearse(settings, choose);
-      return pokingHost(workersHost(settings, connectUrl), settings);
+      return pokingHost(workersHost(settings, connectUrl));
     },
     options,
     envContext,

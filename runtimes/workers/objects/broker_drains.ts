@@ -13,6 +13,7 @@ import type { OnError } from "../../../src/define/on_error.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { describeThrown } from "../../../src/errors.ts";
 import type { LogSink } from "../../../src/log.ts";
+import type { QueueView } from "../../../src/loop/views.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { asError } from "../../../src/util/async.ts";
 import { type DrainDeps, type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
@@ -42,6 +43,12 @@ export interface BrokerDrainsOptions
   readonly countsLeft?: boolean;
   /** Returns the longest pause after a drain, in milliseconds. By default the object does not poll. */
   idleMs?(report: DrainReport): number;
+  /** Called when a job has left work in a queue that this object does not run. */
+  readonly onElsewhere?: (queue: string) => void;
+  /** Called with each poke and each event of the loop, while a queue has no room for another job. */
+  readonly onFull?: () => void;
+  /** Leaves work that is due later to another object. This one then neither waits nor sets its alarm for it. */
+  readonly onLater?: ((dueInMs: number) => void) | undefined;
 }
 
 /** A round waits in memory for work that is this near, in milliseconds. Each alarm is a billed write. */
@@ -69,7 +76,11 @@ export class BrokerDrains {
   #round: Promise<void> | undefined;
   #isPoked = false;
   /** Makes the running drain claim again, or ends the pause before the next one. */
-  #wake: (() => void) | undefined;
+  #wake: ((queues?: readonly string[]) => void) | undefined;
+  /** The open queues of the round's newest drain. */
+  #queues: readonly QueueView[] = [];
+  /** The poke that `expect` has planned. */
+  #expected: { readonly at: number; cancel(): void } | undefined;
 
   /** @param platformOf makes the platform. The simulation has its own. */
   constructor(
@@ -90,11 +101,33 @@ export class BrokerDrains {
     this.#platform = platformOf(this.events, { ctx, plan, limits });
   }
 
-  /** Call when the broker may have new work. If that begins an event, tell `events` first. */
-  poke(): void {
+  /** Call when these queues, or any, may have new work. If that begins an event, tell `events` first. */
+  poke(queues?: readonly string[]): void {
     this.#isPoked = true;
-    this.#wake?.();
+    this.#wake?.(queues);
     this.#round ??= this.#runRound();
+    this.#reportIfFull();
+  }
+
+  /** Call when work is due later. A claim learns that time from the broker, but a full object sends none. */
+  expect(dueInMs: number): void {
+    if (!this.#isFull) return this.poke();
+    const at = this.#platform.now() + dueInMs;
+    if (at >= (this.#expected?.at ?? Infinity)) return;
+    this.#expected?.cancel();
+    const cancel = this.#platform.setTimer(Math.min(dueInMs, this.#platform.limits.wallMs), () => {
+      this.#expected = undefined;
+      this.poke();
+    });
+    this.#expected = { at, cancel };
+  }
+
+  get #isFull(): boolean {
+    return this.#queues.some(({ isFull }) => isFull);
+  }
+
+  #reportIfFull(): void {
+    if (this.#isFull) this.#options.onFull?.();
   }
 
   /** Call when the alarm has gone off. Resolves when the round ends, or wants another event. */
@@ -118,6 +151,7 @@ export class BrokerDrains {
 
   async #runRound(): Promise<void> {
     const { signal } = this.#stopping;
+    const { onLater } = this.#options;
     const platform = this.#platform;
     const askForEvent = (): void => {
       cancelTimer = platform.setTimer(EVENT_MS, askForEvent);
@@ -125,13 +159,17 @@ export class BrokerDrains {
     };
     let cancelTimer = platform.setTimer(EVENT_MS, askForEvent);
     let pauseMs = await this.#drainOnce(signal);
-    while ((this.#isPoked || pauseMs <= NEAR_MS) && !signal.aborted) {
+    while ((this.#isPoked || pauseMs <= (onLater ? 0 : NEAR_MS)) && !signal.aborted) {
       await this.#pause(this.#isPoked ? 0 : pauseMs);
       if (!signal.aborted) pauseMs = await this.#drainOnce(signal);
     }
     cancelTimer();
-    this.#round = this.#wake = this.events.onGranted = undefined;
-    if (pauseMs < Infinity && !signal.aborted) this.alarm.setBy(platform.wallNow() + pauseMs, SLACK_MS);
+    this.#expected?.cancel();
+    this.#round = this.#wake = this.#expected = this.events.onGranted = undefined;
+    this.#queues = [];
+    if (pauseMs === Infinity || signal.aborted) return;
+    if (onLater) onLater(pauseMs);
+    else this.alarm.setBy(platform.wallNow() + pauseMs, SLACK_MS);
   }
 
   #pause(ms: number): Promise<void> {
@@ -162,7 +200,7 @@ export class BrokerDrains {
   }
 
   #drain(broker: Broker, signal: AbortSignal): Promise<DrainReport> {
-    const { queues, on, countsLeft = false } = this.#options;
+    const { queues, on, onElsewhere, countsLeft = false } = this.#options;
     const platform = this.#platform;
     const budget = {
       maxWaitMs: 0,
@@ -175,20 +213,27 @@ export class BrokerDrains {
     const definition = withListener(this.#once.of(this.#options.definition()), (event) => {
       if (event.type === "started") deadlines.set(`${event.queue} ${event.jobId}`, deadline());
       if ("jobId" in event && JOB_ENDS.has(event.type)) deadlines.delete(`${event.queue} ${event.jobId}`);
+      this.#reportIfFull();
     });
     const until = (): number | undefined =>
       budget.maxMs === undefined ? (deadlines.values().next().value ?? deadline()) : undefined;
     const onStart = (poll: PollDrain): void => {
-      this.#wake = () => poll(until());
+      this.#wake = (named) => poll(until(), named);
       // Polls of many queues would use up the new requests, and so ask for the next event.
-      this.events.onGranted = () => poll(until(), false);
+      this.events.onGranted = () => poll(until(), []);
       if (this.#isPoked) poll();
     };
     this.#isPoked = false;
     return hostedDrain(
       definition,
       { broker: this.events.pace(broker), platform, queues, budget, log: this.#log, on, signal },
-      { countsLeft, lingerMs: LONGEST_LINGER_MS, onStart },
+      {
+        countsLeft,
+        lingerMs: LONGEST_LINGER_MS,
+        onStart,
+        onElsewhere,
+        onQueues: (opened) => (this.#queues = opened),
+      },
     );
   }
 

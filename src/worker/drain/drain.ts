@@ -86,6 +86,8 @@ async function openAndDrain(
     remembers = true,
     countsLeft = true,
     onStart,
+    onQueues,
+    onElsewhere,
     isBackground = false,
     requestsAfter: _,
     inJobContext: __,
@@ -117,6 +119,7 @@ async function openAndDrain(
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);
   const drain = drainOf(loop);
+  onQueues?.(loop.state.queues);
   const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
   /** The queue of the last job that has ended, until the other queues were polled after it. */
   let lastEnded: string | undefined;
@@ -129,7 +132,7 @@ async function openAndDrain(
   });
 
   if (remembers) recallMemos(queues, budget);
-  const idle = new IdleQueues(loopDeps, loop);
+  const idle = new IdleQueues(loopDeps, loop, onElsewhere);
   await idle.start();
   const failWith = async (error: unknown): Promise<never> => {
     await recordFailure(loopDeps, error, idle.drainNote);
@@ -152,9 +155,9 @@ async function openAndDrain(
       events.emit({ type: "stopping", reason, running: loop.running, graceMs });
     },
     onStart: () =>
-      onStart?.((until, mayHaveJobs = true) => {
+      onStart?.((until, named) => {
         if (until !== undefined) drain.extendTo(until);
-        if (!mayHaveJobs) return loop.changed();
+        if (named !== undefined) return loop.poll(named);
         idle.pollSoon();
         loop.poll(loop.state.queues.map(({ name }) => name));
       }),

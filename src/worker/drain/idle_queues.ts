@@ -38,11 +38,13 @@ export class IdleQueues {
   #endedBefore = 0;
   #isSurveying = false;
 
-  constructor(deps: IdleQueuesDeps, loop: WorkerLoop) {
+  constructor(deps: IdleQueuesDeps, loop: WorkerLoop, onElsewhere?: (queue: string) => void) {
     this.#deps = deps;
     this.#loop = loop;
     loop.state.onUnopened((name) => {
-      for (const queue of this.#idle.keys()) if (queue.handler.queue.name === name) this.#want(queue);
+      const queue = deps.queues.find(({ handler }) => handler.queue.name === name);
+      if (queue === undefined) onElsewhere?.(name);
+      else if (this.#idle.has(queue)) this.#want(queue);
     });
   }
 

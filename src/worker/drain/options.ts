@@ -8,6 +8,7 @@ import type { Broker } from "../../broker.ts";
 import type { WorkerDefinition, WorkerQueue } from "../../define/worker.ts";
 import type { LogSink } from "../../log.ts";
 import type { DrainLimits, Spent } from "../../loop/budget/planning.ts";
+import type { QueueView } from "../../loop/views.ts";
 import type { InContext, Platform } from "../../platform.ts";
 import { type Duration, type DurationNames, inMilliseconds } from "../../util/duration.ts";
 import {
@@ -116,9 +117,9 @@ const OWN_CPU_MS_PER_JOB = 0.2;
  * Makes a drain poll its queues. Does nothing after the drain's end.
  *
  * @param until lets the drain last to this time on the platform's clock.
- * @param mayHaveJobs false if only its limits have changed. It then goes on without a poll. Default true.
+ * @param queues those that may have new jobs, so none if only its limits have changed. Default: all.
  */
-export type PollDrain = (until?: number, mayHaveJobs?: boolean) => void;
+export type PollDrain = (until?: number, queues?: readonly string[]) => void;
 
 /** The options that only Eddy's own hosts set, such as Durable Objects. */
 export interface HostOptions {
@@ -140,6 +141,10 @@ export interface HostOptions {
   readonly countsLeft?: boolean;
   /** Called when the loop has started. */
   readonly onStart?: (poll: PollDrain) => void;
+  /** Receives the list of the open queues, which the drain keeps current. */
+  readonly onQueues?: (opened: readonly QueueView[]) => void;
+  /** Called when a job has left work in a queue that is not one of this drain's. */
+  readonly onElsewhere?: ((queue: string) => void) | undefined;
   /** Adds the host's own values to the empty context in which handlers start. */
   readonly inJobContext?: InContext;
   /** True for a drain after a response. Default false. */

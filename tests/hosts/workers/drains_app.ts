@@ -37,17 +37,18 @@ export const BROKERS = {
   },
 };
 
-interface Settings extends Partial<Pick<WorkerdOptions, "objects" | "rules">> {
+interface Settings extends Partial<Pick<WorkerdOptions, "objects" | "rules" | "entry" | "folder">> {
   readonly vars?: Record<string, string>;
   onEffect?(name: string): unknown;
 }
 
 export async function deploy(
   { env, hyperdrives = {} }: { env?: Record<string, string>; hyperdrives?: Record<string, string> },
-  { vars, objects = { EDDY_DRAINS: "EddyQueue" }, rules, onEffect }: Settings = {},
+  { vars, objects = { EDDY_DRAINS: "EddyQueue" }, rules, onEffect, ...more }: Settings = {},
 ) {
   /** How often each effect has reached the sink. */
   const effects = new Map();
+  const logged: string[] = [];
   const held = new Map();
   const sink = Bun.serve({
     hostname: "127.0.0.1",
@@ -67,11 +68,16 @@ export async function deploy(
     objects,
     flags: ["nodejs_compat"],
     rules: { requests: 50, connections: 6, depth: 16, frozenClock: true, ...rules },
-    output: (text) => process.env.VERBOSE && process.stdout.write(text),
+    output(text) {
+      logged.push(text);
+      if (process.env.VERBOSE) process.stdout.write(text);
+    },
+    ...more,
   });
   return {
     workerd,
     effects,
+    logged,
     call: <T>(...args: unknown[]) => workerd.json<T>("/call", { method: "POST", body: JSON.stringify(args) }),
     saw: (...names: string[]) =>
       until(`the sink saw ${names.slice(0, 5)}`, () => names.every((name) => effects.has(name))),

@@ -50,9 +50,9 @@ const jobs = createJobs({
 let losesPokes = false;
 
 export class EddyQueue extends metered(jobs.QueueObject, false) {
-  async eddyPoke(depth) {
+  async eddyPoke(...args) {
     if (losesPokes) throw new Error("Network connection lost.");
-    await super.eddyPoke(depth);
+    await super.eddyPoke(...args);
   }
 }
 

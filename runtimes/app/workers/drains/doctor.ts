@@ -1,11 +1,11 @@
 /**
- * The doctor's checks of `EDDY_DRAINS`. They use an object and a queue of their own, so that no job notices.
+ * The doctor's checks of `EDDY_DRAINS`. Their job runs in an object and a queue of its own, so that no other notices.
  *
  * @module
  */
 import { OBJECT_BROKER } from "../../../../adapters/sqlite/durable_object_driver.ts";
 import type { Broker } from "../../../../src/broker.ts";
-import { queue } from "../../../../src/define/queue.ts";
+import { defaultSettings, queue } from "../../../../src/define/queue.ts";
 import { resolveWorker } from "../../../../src/define/worker.ts";
 import {
   type Finding,
@@ -14,6 +14,7 @@ import {
   type ScratchName,
   scratchName,
   skipped,
+  warning,
 } from "../../../../src/diagnostics.ts";
 import type { Platform } from "../../../../src/platform.ts";
 import { failedFinding } from "../../../../src/producer/doctor/failure.ts";
@@ -26,12 +27,18 @@ import { BrokerDrains, type BrokerDrainsOptions } from "../../../workers/objects
 import type { ObjectContext } from "../../../workers/types.ts";
 import type { Settings } from "../../options.ts";
 import { drainsOf, env } from "../host.ts";
-import { BINDING_FIX, objectName, stubOf } from "./binding.ts";
+import { BINDING_FIX, stubOf } from "./binding.ts";
+import type { RoleDrains } from "./role_drains.ts";
+import { firstRoles, objectName, SHARED } from "./roles.ts";
 
 /** Cloudflare itself answers this path on every host, so the requests do not reach the app. */
 const PROBE_PATH = "/cdn-cgi/trace";
 /** The longest wait for the job's start, in milliseconds. */
 const START_MS = 30_000;
+/** A longer round trip, in milliseconds, has probably left the broker's region. */
+const FAR_MS = 50;
+/** The doctor times this many round trips in an object, and at most this many objects. */
+const SAMPLES = 3;
 const NOT_BOUND: Finding = {
   check: "start",
   status: "skipped",
@@ -59,11 +66,12 @@ export async function checkDrains(
     const enqueuedAt = platform.now();
     await new Producer({ broker, platform }).enqueue(queue(name), null);
     isEnqueued = true;
-    const object = stubOf(objects, objectName(name));
+    const object = stubOf(settings, objectName({ partition: name }, SHARED));
     await object.eddyStartScratch(name, settings.partition);
     const ms = Math.round(platform.now() - enqueuedAt);
     findings.push(ok("start", `A job started ${ms} ms after its enqueue, in a new queue and a new object`));
     findings.push(await object.eddyCheckRenewal(new URL(PROBE_PATH, url).href));
+    findings.push(await checkDistance(settings, name));
   } catch (error) {
     const check = findings.length === 0 ? "start" : "requests";
     const fix = `${BINDING_FIX}. If that is so, look for the cause in the Worker's log`;
@@ -75,10 +83,47 @@ export async function checkDrains(
   return isEnqueued ? [...findings, cleanedUp] : findings;
 }
 
+/** Asks the app's real objects, because a new one would be near the doctor's caller. Never rejects. */
+async function checkDistance(settings: Settings, name: ScratchName): Promise<Finding> {
+  const objects = firstRoles(settings).slice(0, SAMPLES);
+  const timing = objects.map(
+    async (role) => await stubOf(settings, objectName(settings, role)).eddyRoundTrip(name),
+  );
+  const times = (await Promise.allSettled(timing)).map((one) =>
+    one.status === "fulfilled" ? one.value : Infinity,
+  );
+  const ms = Math.round(Math.max(...times));
+  if (ms === Infinity) {
+    const fix = "After a deploy, it may still run the old code. Try again in five minutes";
+    return warning("distance", "An object of EDDY_DRAINS could not time its round trip to the broker", fix);
+  }
+  const message = `A round trip from the object of EDDY_DRAINS to the broker takes ${ms} ms`;
+  const fix = 'Pass the broker\'s region to createJobs, such as locationHint: "weur"';
+  return ms > FAR_MS ? warning("distance", message, fix) : ok("distance", message);
+}
+
+/** Runs in a real object, beside its jobs. Returns the shortest of a few round trips, in milliseconds. */
+export function timeRoundTrip({ host, drains: { events } }: RoleDrains, name: ScratchName): Promise<number> {
+  events.began();
+  // Connecting and opening take requests too.
+  events.spend(2 * SAMPLES);
+  return host.withPorts(async ({ broker, platform }) => {
+    const scratch = broker.queue(name, defaultSettings(queue(name)));
+    await scratch.open();
+    let leastMs = Infinity;
+    for (let trips = 0; trips < SAMPLES; trips++) {
+      const sentAt = platform.now();
+      await scratch.sizes?.();
+      leastMs = Math.min(leastMs, platform.now() - sentAt);
+    }
+    return leastMs;
+  });
+}
+
 /** Runs in the object. Drains the scratch queue as the app's queues are drained. */
 export function scratchDrain(
   ctx: ObjectContext,
-  options: BrokerDrainsOptions,
+  options: Omit<BrokerDrainsOptions, "definition">,
   name: ScratchName,
 ): { readonly drains: BrokerDrains; readonly started: Promise<void> } {
   const { promise, resolve, reject } = Promise.withResolvers<void>();

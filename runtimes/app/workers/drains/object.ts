@@ -5,15 +5,15 @@
  */
 import type { Finding, ScratchName } from "../../../../src/diagnostics.ts";
 import { InvalidOptionError } from "../../../../src/errors.ts";
-import { Invocations } from "../../../workers/invocations.ts";
-import { BrokerDrains, type BrokerDrainsOptions } from "../../../workers/objects/broker_drains.ts";
+import type { BrokerDrains } from "../../../workers/objects/broker_drains.ts";
 import type { ObjectContext } from "../../../workers/types.ts";
 import type { ObjectClass } from "../../host.ts";
 import type { JobsParts } from "../../jobs.ts";
 import { drainsOf, type WorkersHost } from "../host.ts";
-import { BINDING_FIX, type DrainsStub, objectName } from "./binding.ts";
-import { checkRenewal, scratchDrain } from "./doctor.ts";
-import { localObjects } from "./pokes.ts";
+import { BINDING_FIX, type DrainsStub, type Poke } from "./binding.ts";
+import { checkRenewal, scratchDrain, timeRoundTrip } from "./doctor.ts";
+import { drainOptions, RoleDrains } from "./role_drains.ts";
+import { allRoles, objectName, SHARED } from "./roles.ts";
 
 export function drainingObject(base: ObjectClass, { host }: JobsParts<WorkersHost>): ObjectClass {
   const hosts = ("hosts" in host ? [...host.hosts.values()] : [host]).filter(
@@ -21,36 +21,27 @@ export function drainingObject(base: ObjectClass, { host }: JobsParts<WorkersHos
   );
   return class extends base implements DrainsStub {
     readonly #ctx: ObjectContext;
-    readonly #drains: BrokerDrains | undefined;
+    readonly #own: RoleDrains | undefined;
     /** Set in an object that the doctor has made for itself. */
     #scratch: BrokerDrains | undefined;
 
     constructor(ctx: ObjectContext, env: never) {
       super(ctx, env);
       this.#ctx = ctx;
-      // An alarm does not say whose it is, so the object looks for the name that leads to its id.
-      const own = hosts.find(({ settings }) => {
-        const id = drainsOf(settings)?.idFromName(objectName(settings.partition));
-        return id !== undefined && String(id) === String(ctx.id);
-      });
-      if (own === undefined) return;
-      const drains = new BrokerDrains(ctx, optionsOf(own));
-      localObjects.set(drains.events, {
-        name: objectName(own.settings.partition),
-        poke: () => drains.poke(),
-      });
-      this.#drains = drains;
+      this.#own = findRole(ctx, hosts);
     }
 
-    async eddyPoke(depth?: number): Promise<void> {
-      const drains = this.#drains ?? refuse();
-      drains.events.began(depth);
-      drains.poke();
+    async eddyPoke(depth?: number, poke?: Poke): Promise<void> {
+      (this.#own ?? refuse()).poked(depth, poke);
+    }
+
+    eddyRoundTrip(queue: ScratchName): Promise<number> {
+      return timeRoundTrip(this.#own ?? refuse(), queue);
     }
 
     async eddyStartScratch(queue: ScratchName, partition: string | undefined): Promise<void> {
       const own = hosts.find(({ settings }) => settings.partition === partition && drainsOf(settings));
-      const { drains, started } = scratchDrain(this.#ctx, optionsOf(own ?? refuse()), queue);
+      const { drains, started } = scratchDrain(this.#ctx, drainOptions(own ?? refuse()), queue);
       this.#scratch = drains;
       await started;
     }
@@ -60,22 +51,24 @@ export function drainingObject(base: ObjectClass, { host }: JobsParts<WorkersHos
     }
 
     override alarm(): Promise<void> {
-      return this.#drains?.alarmed() ?? this.#scratch?.alarmed(false) ?? super.alarm();
+      return this.#own?.alarmed() ?? this.#scratch?.alarmed(false) ?? super.alarm();
     }
   };
 }
 
-function optionsOf({ settings, options, env }: WorkersHost): BrokerDrainsOptions {
-  const { plan, budget, log, onError } = settings;
-  const invocations = new Invocations(options);
-  return {
-    plan,
-    budget,
-    log,
-    onError,
-    definition: () => settings.worker(env),
-    withBroker: (platform, drain) => invocations.withBroker(env, platform, drain),
-  };
+/** An alarm does not say whose it is, so the object looks for the name that leads to its id. */
+function findRole(ctx: ObjectContext, hosts: readonly WorkersHost[]): RoleDrains | undefined {
+  for (const host of hosts) {
+    const { settings } = host;
+    const objects = drainsOf(settings);
+    if (objects === undefined) continue;
+    const isNamed = (name: string): boolean => String(objects.idFromName(name)) === String(ctx.id);
+    const role = allRoles(settings).find((one) => isNamed(objectName(settings, one)));
+    // Workers without the app's options poke the shared object that has no region.
+    if (role || isNamed(objectName({ ...settings, locationHint: undefined }, SHARED)))
+      return new RoleDrains(ctx, host, role);
+  }
+  return undefined;
 }
 
 function refuse(): never {

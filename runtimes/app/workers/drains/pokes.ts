@@ -1,77 +1,81 @@
 /**
- * Makes a Worker poke the object of `EDDY_DRAINS` after each change, and in place of a cron's drain.
+ * Sends pokes to the objects of one broker, and joins those that follow each other closely.
  *
  * @module
  */
 import { type ObjectEvents, objectContext } from "../../../workers/objects/events.ts";
-import type { ObjectNamespace } from "../../../workers/types.ts";
-import type { Settings } from "../../options.ts";
-import { COMMIT_MS } from "../../waker.ts";
-import { drainsOf, type WorkersHost } from "../host.ts";
-import { BINDING_FIX, objectName, stubOf } from "./binding.ts";
+import type { WorkersHost } from "../host.ts";
+import { BINDING_FIX, type Poke, stubOf } from "./binding.ts";
+import { objectName, type Role } from "./roles.ts";
 
-/** The least time between an isolate's pokes, in milliseconds. Each takes a request of its invocation. */
-const GAP_MS = 100;
+/** The least time between an isolate's pokes of an object, in milliseconds. Each takes a request. */
+export const GAP_MS = 100;
+/** The same for a queue's further objects. They are poked for as long as a backlog lasts. */
+const FURTHER_GAP_MS = 500;
 /** A planned poke that is this many milliseconds late was killed with its invocation. */
 const LATE_MS = 1_000;
 const FAILED = `Could not poke the object of EDDY_DRAINS, so jobs wait for the next cron. ${BINDING_FIX}`;
 
+interface LocalObject {
+  readonly name: string;
+  poke(queues?: readonly string[]): void;
+}
+
 /** The objects in this isolate, by their events. Their own handlers poke them without a request. */
-export const localObjects: WeakMap<object, { readonly name: string; poke(): void }> = new WeakMap();
+export const localObjects: WeakMap<object, LocalObject> = new WeakMap();
 
-/** Returns the host, which now leaves its drains to the object if the Worker has the binding. */
-export function pokingHost(host: WorkersHost, settings: Settings): WorkersHost {
-  const name = objectName(settings.partition);
+interface Planned {
   /** When the newest poke was sent or is planned, in Unix milliseconds. */
-  let pokeAt = -Infinity;
-  let isPlanned = false;
+  at: number;
+  /** The queues that wait for it. `undefined` stands for all. */
+  readonly queues: Set<string | undefined>;
+}
 
-  /** Returns false if the poke has failed. */
-  const send = async (objects: ObjectNamespace): Promise<boolean> => {
+export class Pokes {
+  readonly #host: WorkersHost;
+  readonly #planned = new Map<string, Planned>();
+
+  constructor(host: WorkersHost) {
+    this.#host = host;
+  }
+
+  /** Pokes an object soon, by default for all of its queues. */
+  plan(role: Role, queue?: string): void {
+    const name = objectName(this.#host.settings, role);
+    const local = localObjects.get(objectContext?.getStore() as object);
+    if (local?.name === name) return local.poke(queue === undefined ? undefined : [queue]);
+    const planned: Planned = this.#planned.get(name) ?? { at: -Infinity, queues: new Set() };
+    this.#planned.set(name, planned);
+    const now = Date.now();
+    const isPlanned = planned.queues.size > 0 && now < planned.at + LATE_MS;
+    planned.queues.add(queue);
+    if (isPlanned) return;
+    planned.at = Math.max(now, planned.at + (role.index > 0 ? FURTHER_GAP_MS : GAP_MS));
+    this.after(planned.at - now, () => {
+      const queues = [...planned.queues];
+      planned.queues.clear();
+      return this.send(role, queues.every((one) => one !== undefined) ? { queues } : undefined);
+    });
+  }
+
+  /** Pokes an object now, by default for all of its queues. Returns false if that has failed. */
+  async send(role: Role, given?: Poke): Promise<boolean> {
+    const { settings, platform } = this.#host;
+    const poke = given ?? (role.queue ? { queues: [role.queue] } : { except: [...settings.objects.keys()] });
     const events = objectContext?.getStore() as ObjectEvents | undefined;
-    const call = (depth?: number): Promise<void> => stubOf(objects, name).eddyPoke(depth);
+    const call = (depth?: number): Promise<void> =>
+      stubOf(settings, objectName(settings, role)).eddyPoke(depth, poke);
     try {
       await (events?.nested(call) ?? call());
       return true;
     } catch (error) {
-      await settings.wakeFailed(host.platform(), FAILED, error);
+      await settings.wakeFailed(platform(), FAILED, error);
       return false;
     }
-  };
-  const after = (ms: number, work: () => unknown): unknown =>
-    host.waitUntil(new Promise((resolve) => setTimeout(resolve, ms)).then(work));
+  }
 
-  const poke = (isInTransaction = false): void => {
-    const objects = drainsOf(settings);
-    if (objects === undefined) return;
-    if (isInTransaction) {
-      // Eddy does not see the commit.
-      for (const ms of [GAP_MS, COMMIT_MS]) after(ms, () => poke());
-      return;
-    }
-    const local = localObjects.get(objectContext?.getStore() as object);
-    if (local?.name === name) return local.poke();
-    const now = Date.now();
-    if (isPlanned && now < pokeAt + LATE_MS) return;
-    isPlanned = true;
-    pokeAt = Math.max(now, pokeAt + GAP_MS);
-    after(pokeAt - now, () => {
-      isPlanned = false;
-      return send(objects);
-    });
-  };
-
-  return {
-    ...host,
-    poke,
-    needsWake: () => drainsOf(settings) === undefined && host.needsWake(),
-    drain: (...args) => host.drain(...args).finally(poke),
-    drainInBackground: async (...args) =>
-      drainsOf(settings) ? poke() : await host.drainInBackground(...args),
-    async scheduled(...args) {
-      const objects = drainsOf(settings);
-      // Jobs also run if the object is out of reach, or has used up its daily allowance.
-      if (objects === undefined || !(await send(objects))) await host.scheduled(...args);
-    },
-  };
+  /** Keeps the invocation alive for work that begins later. */
+  after(ms: number, work: () => unknown): void {
+    this.#host.waitUntil(new Promise((resolve) => setTimeout(resolve, ms)).then(work));
+  }
 }
