@@ -24,10 +24,8 @@ export async function deployObjects(broker, queues, options, { vars, ...more } =
     },
     ...more,
   });
-  const emptied = (queue) =>
-    until(`${queue} is empty`, () =>
-      app.call("counts", queue).then(({ ready, running }) => ready + running === 0),
-    );
+  const isEmpty = (queue) => app.call("counts", queue).then(({ ready, running }) => ready + running === 0);
+  const emptied = (queue) => until(`${queue} is empty`, () => isEmpty(queue));
   const release = () => {
     service.holds = false;
     for (const end of open.values()) end();
@@ -46,6 +44,15 @@ export async function deployObjects(broker, queues, options, { vars, ...more } =
     async finish(queue) {
       release();
       await emptied(queue);
+    },
+    /** NATS does not say when a lease ends, so a cron has to come after that. */
+    async finishByCrons(queue) {
+      release();
+      await until(`${queue} is empty`, async () => {
+        await app.workerd.scheduled();
+        await Bun.sleep(300);
+        return await isEmpty(queue);
+      });
     },
     rested: () =>
       until("the objects rest", () =>
