@@ -31,7 +31,10 @@ function deployMixed(broker, worker, object, options) {
 describe.each(["Redis", "NATS"])("on %s", (kind) => {
   test("a Worker of 0.7.0 reaches today's objects without a cron", async () => {
     await using broker = await BROKERS[kind]();
-    await using app = await deployMixed(broker, "old", "new", { objects: { calls: 2 }, locationHint: "weur" });
+    await using app = await deployMixed(broker, "old", "new", {
+      objects: { calls: 2 },
+      locationHint: "weur",
+    });
     await app.fill("calls", jobsNamed(named("held", 12)), 8);
     await app.call("enqueue", "mails", { name: "mail" });
     await app.saw("mail");

@@ -13,7 +13,6 @@ import type { OnError } from "../../../src/define/on_error.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { describeThrown } from "../../../src/errors.ts";
 import type { LogSink } from "../../../src/log.ts";
-import type { QueueView } from "../../../src/loop/views.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { asError } from "../../../src/util/async.ts";
 import { type DrainDeps, type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
@@ -27,6 +26,7 @@ import type { WorkersPlatformOptions } from "../../platform/workers.ts";
 import type { ObjectContext } from "../types.ts";
 import { ObjectAlarm } from "./alarm.ts";
 import { gapAfter, goesOn, growingGaps } from "./gaps.ts";
+import { Overflow, type OverflowOptions } from "./overflow.ts";
 import { PacedEvents } from "./paced_events.ts";
 import { objectPlatform } from "./platform.ts";
 import { SchedulesOnce } from "./schedules_once.ts";
@@ -45,8 +45,8 @@ export interface BrokerDrainsOptions
   idleMs?(report: DrainReport): number;
   /** Called when a job has left work in a queue that this object does not run. */
   readonly onElsewhere?: (queue: string) => void;
-  /** Called with each poke and each event of the loop, while a queue has no room for another job. */
-  readonly onFull?: () => void;
+  /** Set if other objects take the jobs that this one has no room for. */
+  readonly overflow?: OverflowOptions | undefined;
   /** Leaves work that is due later to another object. This one then neither waits nor sets its alarm for it. */
   readonly onLater?: ((dueInMs: number) => void) | undefined;
 }
@@ -77,10 +77,7 @@ export class BrokerDrains {
   #isPoked = false;
   /** Makes the running drain claim again, or ends the pause before the next one. */
   #wake: ((queues?: readonly string[]) => void) | undefined;
-  /** The open queues of the round's newest drain. */
-  #queues: readonly QueueView[] = [];
-  /** The poke that `expect` has planned. */
-  #expected: { readonly at: number; cancel(): void } | undefined;
+  #overflow: Overflow | undefined;
 
   /** @param platformOf makes the platform. The simulation has its own. */
   constructor(
@@ -106,28 +103,13 @@ export class BrokerDrains {
     this.#isPoked = true;
     this.#wake?.(queues);
     this.#round ??= this.#runRound();
-    this.#reportIfFull();
+    this.#overflow?.askIfFull();
   }
 
   /** Call when work is due later. A claim learns that time from the broker, but a full object sends none. */
   expect(dueInMs: number): void {
-    if (!this.#isFull) return this.poke();
-    const at = this.#platform.now() + dueInMs;
-    if (at >= (this.#expected?.at ?? Infinity)) return;
-    this.#expected?.cancel();
-    const cancel = this.#platform.setTimer(Math.min(dueInMs, this.#platform.limits.wallMs), () => {
-      this.#expected = undefined;
-      this.poke();
-    });
-    this.#expected = { at, cancel };
-  }
-
-  get #isFull(): boolean {
-    return this.#queues.some(({ isFull }) => isFull);
-  }
-
-  #reportIfFull(): void {
-    if (this.#isFull) this.#options.onFull?.();
+    if (this.#overflow?.isFull) this.#overflow.pokeIn(dueInMs);
+    else this.poke();
   }
 
   /** Call when the alarm has gone off. Resolves when the round ends, or wants another event. */
@@ -164,9 +146,7 @@ export class BrokerDrains {
       if (!signal.aborted) pauseMs = await this.#drainOnce(signal);
     }
     cancelTimer();
-    this.#expected?.cancel();
-    this.#round = this.#wake = this.#expected = this.events.onGranted = undefined;
-    this.#queues = [];
+    this.#round = this.#wake = this.events.onGranted = undefined;
     if (pauseMs === Infinity || signal.aborted) return;
     if (onLater) onLater(pauseMs);
     else this.alarm.setBy(platform.wallNow() + pauseMs, SLACK_MS);
@@ -207,13 +187,16 @@ export class BrokerDrains {
       maxRequests: this.events.forHandlers,
       ...checkedBudget(this.#options.budget),
     };
+    const overflow =
+      this.#options.overflow && new Overflow(platform, this.#options.overflow, () => this.poke());
+    this.#overflow = overflow;
     // The drain's time counts from the start of its oldest running job, so a busy drain need not end.
     const deadlines = new Map<string, number>();
     const deadline = (): number => platform.now() + platform.limits.wallMs;
     const definition = withListener(this.#once.of(this.#options.definition()), (event) => {
       if (event.type === "started") deadlines.set(`${event.queue} ${event.jobId}`, deadline());
       if ("jobId" in event && JOB_ENDS.has(event.type)) deadlines.delete(`${event.queue} ${event.jobId}`);
-      this.#reportIfFull();
+      overflow?.hear(event);
     });
     const until = (): number | undefined =>
       budget.maxMs === undefined ? (deadlines.values().next().value ?? deadline()) : undefined;
@@ -232,9 +215,9 @@ export class BrokerDrains {
         lingerMs: LONGEST_LINGER_MS,
         onStart,
         onElsewhere,
-        onQueues: (opened) => (this.#queues = opened),
+        onQueues: overflow?.watch,
       },
-    );
+    ).finally(() => overflow?.close());
   }
 
   async #report(message: string, error: unknown, fields: object = {}): Promise<void> {

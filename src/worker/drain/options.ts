@@ -142,7 +142,7 @@ export interface HostOptions {
   /** Called when the loop has started. */
   readonly onStart?: (poll: PollDrain) => void;
   /** Receives the list of the open queues, which the drain keeps current. */
-  readonly onQueues?: (opened: readonly QueueView[]) => void;
+  readonly onQueues?: ((opened: readonly QueueView[]) => void) | undefined;
   /** Called when a job has left work in a queue that is not one of this drain's. */
   readonly onElsewhere?: ((queue: string) => void) | undefined;
   /** Adds the host's own values to the empty context in which handlers start. */

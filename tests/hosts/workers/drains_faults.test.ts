@@ -171,7 +171,7 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await using app = await deploy(broker);
     const statuses = async () =>
       Object.fromEntries((await doctor(app)).findings.map(({ check, status }) => [check, status]));
-    expect(await statuses()).toMatchObject({ start: "ok", requests: "ok", "clean-up": "ok" });
+    expect(await statuses()).toMatchObject({ start: "ok", requests: "ok", distance: "ok", "clean-up": "ok" });
     await app.workerd.setRules({ renews: false });
     expect(await statuses()).toMatchObject({ start: "ok", requests: "failed" });
     await app.workerd.setRules({ requests: null });

@@ -18,9 +18,17 @@ test.each([
 test("a process keeps the whole concurrency, and logs nothing", async () => {
   const [logged, allRun] = [[], Promise.withResolvers()];
   let running = 0;
-  const calls = queue("calls").handle(() => (++running === 4 ? allRun.resolve() : allRun.promise), { concurrency: 4 });
+  const calls = queue("calls").handle(() => (++running === 4 ? allRun.resolve() : allRun.promise), {
+    concurrency: 4,
+  });
   const log = (...line) => logged.push(line);
-  const jobs = createJobs({ queues: [calls], broker: "memory:", objects: { calls: 4 }, locationHint: "weur", log });
+  const jobs = createJobs({
+    queues: [calls],
+    broker: "memory:",
+    objects: { calls: 4 },
+    locationHint: "weur",
+    log,
+  });
   await jobs.enqueueMany(calls, Array(4).fill({ body: null }));
   expect([(await jobs.drain()).acked, logged]).toEqual([4, []]);
   await jobs.close();

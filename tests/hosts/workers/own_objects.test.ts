@@ -8,13 +8,14 @@ import { deployObjects, jobsNamed, named } from "./own_objects_app.ts";
 const QUEUES = {
   mails: {},
   calls: { concurrency: 23 },
+  wide: { concurrency: 60 },
   single: { concurrency: 20 },
   limited: { concurrency: 20, limits: { running: 3 } },
   rated: { concurrency: 20, limits: { rate: { jobs: 3, per: "1s" } } },
   ordered: { concurrency: 8, limits: { perKey: { ordered: true } } },
   "a:b": { maxAttempts: 1 },
 };
-const objects = { calls: 5, single: 20, limited: 10, rated: 10, ordered: 4, "a:b": 1, runs: 2 };
+const objects = { calls: 5, wide: 3, single: 20, limited: 10, rated: 10, ordered: 4, "a:b": 1, runs: 2 };
 
 describe.each(["Redis", "NATS"])("on %s", (kind) => {
   let broker: AsyncDisposable;
@@ -57,6 +58,31 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await app.saw("mail");
     await app.finish("calls");
     expect([app.service.mostOpen, app.effects.size]).toEqual([23, 101]);
+  });
+
+  test("an object is also full when it has free slots, but no connection", async () => {
+    // Each object keeps one job in hand for its next free connection.
+    await app.fill("wide", jobsNamed(named("held", 15 + 3)), 15);
+    await app.finish("wide");
+    expect(await woken("wide")).toHaveLength(3);
+  });
+
+  test("an object with one slot runs a trickle alone, but leaves no due job behind a long one", async () => {
+    await woken("single");
+    for (const name of named("drop", 3)) {
+      await app.call("enqueue", "single", { name });
+      await app.emptied("single");
+      await Bun.sleep(300);
+    }
+    expect(await woken("single")).toEqual(["single 0"]);
+    await app.call("enqueue", "single", { name: "retried", retryIn: "3s" });
+    await app.emptied("single");
+    await app.fill("single", jobsNamed(["held"]), 1);
+    await app.saw("retried.again");
+    await app.call("schedule", "single");
+    await until("two occurrences have come", () => app.effects.size >= 6 + 2);
+    await app.call("unschedule", "single");
+    await app.finish("single");
   });
 
   test("a retry that all objects know of wakes only the first", async () => {

@@ -46,7 +46,9 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     for (const [n, options] of [{ objects }, { objects: { calls: 2 }, locationHint: "weur" }, {}].entries()) {
       await using app = await deployObjects(broker, QUEUES, options, { folder });
       await app.finishByCrons("calls");
-      await until("all have run", () => left.every((name) => app.effects.has(name) || app.effects.has(`${name}.again`)));
+      await until("all have run", () =>
+        left.every((name) => app.effects.has(name) || app.effects.has(`${name}.again`)),
+      );
       await app.rested();
       if (options.objects === undefined) break;
       await app.call("hints");
@@ -62,7 +64,11 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
 
 test("on Postgres, the objects divide the concurrency, and the doctor asks the real ones", async () => {
   await using broker = await BROKERS.Postgres();
-  await using app = await deployObjects(broker, { ...QUEUES, calls: { concurrency: 8 } }, { objects, locationHint: "enam" });
+  await using app = await deployObjects(
+    broker,
+    { ...QUEUES, calls: { concurrency: 8 } },
+    { objects, locationHint: "enam" },
+  );
   await app.fill("calls", jobsNamed(named("held", 20)), 8);
   const { findings } = await app.post("/v1/doctor", {}, { "eddy-progress": "true" });
   expect(findings.find(({ check }) => check === "distance").message).toMatch(/takes \d+ ms/);
@@ -75,7 +81,11 @@ test("on Postgres, the objects divide the concurrency, and the doctor asks the r
 test("each partition has its own objects", async () => {
   await using broker = await BROKERS.NATS();
   const partitions = { a: `${broker.broker}?prefix=a`, b: `${broker.broker}?prefix=b` };
-  await using app = await deployObjects({}, { calls: { concurrency: 8 } }, { objects: { calls: 2 }, partitions });
+  await using app = await deployObjects(
+    {},
+    { calls: { concurrency: 8 } },
+    { objects: { calls: 2 }, partitions },
+  );
   for (const key of "ab") await app.call("enqueueManyFor", "calls", key, jobsNamed(named(`held.${key}`, 10)));
   await until("all slots are busy", () => app.service.open.size === 16);
   expect(await app.call("woken")).toEqual(["a calls 0", "a calls 1", "b calls 0", "b calls 1"]);

@@ -32,6 +32,9 @@ export class RoleDrains {
     const queues = namesOf(definition());
     const next = role ? nextRoles(settings, role) : [];
     const pokes = new Pokes(host);
+    const askOthers = (): void => {
+      for (const other of next) this.#inObject(() => pokes.plan(other));
+    };
     this.host = host;
     this.#pokes = pokes;
     this.#own = queues;
@@ -40,9 +43,7 @@ export class RoleDrains {
       ...drainOptions(host),
       definition,
       onElsewhere: (queue) => this.#passOn(queue),
-      onFull: () => {
-        for (const other of next) this.#inObject(() => pokes.plan(other));
-      },
+      overflow: next.length > 0 ? { askOthers, isFirst: role?.index === 0 } : undefined,
       onLater: role?.index
         ? (dueInMs) => this.#inObject(() => pokes.send({ ...role, index: 0 }, { queues, dueInMs }))
         : undefined,
