@@ -91,9 +91,8 @@ class Drain {
     if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.requests.hitLimit(true);
     if (event.retryInMs === undefined) return;
     this.#budget.noteError();
-    // After a lasting drain has given up, no other would start until its handlers have ended.
-    const mustGoOn = this.#budget.kind === "lasting" && this.#loop.running > 0;
-    if (this.#outage.failed(event.error, this.#platform.now()) && !mustGoOn) this.failure ??= event.error;
+    if (this.#outage.failed(event.error, this.#platform.now()) && !this.#loop.state.mustGoOn)
+      this.failure ??= event.error;
   };
 
   /** Lets the drain last until this time, if that is later than its end. */

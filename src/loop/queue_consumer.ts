@@ -429,9 +429,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     if (claim !== undefined) claim.isResent = true;
     for (const held of putBack(state, verdicts)) this.#loseJob(held);
     for (const lease of renew) if (!lease.isLost) state.renewalFailed(lease, now);
-    // No other drain would try again until the handlers of a lasting one have ended.
-    const mustGoOn = state.worker.budget?.kind === "lasting" && state.worker.running > 0;
-    if (error instanceof BrokerRefusedError && !mustGoOn) return this.#refuse(error);
+    if (error instanceof BrokerRefusedError && !state.worker.mustGoOn) return this.#refuse(error);
     let retryInMs: number | undefined;
     if (verb !== "renew") {
       state.failures += 1;

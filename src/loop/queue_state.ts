@@ -7,9 +7,9 @@
 
 import type { BrokerLimits, Delivery, Verdict } from "../broker.ts";
 import { Chain } from "../util/linked_list.ts";
+import { WaitClock } from "../util/wait_clock.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
 import type { CutShort, RequestKind } from "./budget/questions.ts";
-import { WaitClock } from "./budget/wait_clock.ts";
 import type { ClaimSize } from "./claim_size.ts";
 import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "./lease_times.ts";
 import type { LoopOptions, QueueStateOptions } from "./options.ts";

@@ -7,7 +7,7 @@
 
 import type { Delivery, NewJob, Save, Settlement, Verdict } from "../broker.ts";
 import { Chained } from "../util/linked_list.ts";
-import type { WaitClock } from "./budget/wait_clock.ts";
+import type { WaitClock } from "../util/wait_clock.ts";
 
 /** One claim's lease. */
 export interface Lease {

@@ -107,6 +107,11 @@ export class WorkerState<Queue extends QueueFacts> {
     return running;
   }
 
+  /** True if the drain must not give up on its broker: no other would start until its handlers have ended. */
+  get mustGoOn(): boolean {
+    return this.budget?.kind === "lasting" && this.running > 0;
+  }
+
   /** True while a drain has jobs in hand, or waits for one. Its empty queues are polled until then. */
   get hasWork(): boolean {
     return this.queues.some(

@@ -183,6 +183,7 @@ describe("the loop", () => {
       "src/util/linked_list.ts",
       "src/util/numbered_ids.ts",
       "src/util/one_at_a_time.ts",
+      "src/util/wait_clock.ts",
     ]);
   });
 

@@ -6,10 +6,10 @@
 import { OutOfBudgetError } from "../../errors.ts";
 import type { HandlerRequest } from "../../loop/budget/connections.ts";
 import type { Resource } from "../../loop/budget/planning.ts";
-import type { WaitClock } from "../../loop/budget/wait_clock.ts";
 import type { BudgetView } from "../../loop/views.ts";
 import type { FetchInterceptor, HandlerInterceptor, Platform } from "../../platform.ts";
 import { outsideHandlers } from "../../util/async.ts";
+import type { WaitClock } from "../../util/wait_clock.ts";
 
 interface StepCost {
   readonly ms: number;

@@ -3,7 +3,7 @@
  *
  * **A job starts only if a connection is free for it, and the queue with the fewest goes first.** Jobs that
  * make no request, or make it late, need none to start (connection_use.ts). If a request finds no connection
- * all the same, it waits in a line with the same order, and its timeout waits too (wait_clock.ts).
+ * all the same, it waits in a line with the same order, and its timeout waits too (util/wait_clock.ts).
  *
  * A queue of quick calls has no connection between its jobs. Slow calls leave the last one to such a queue,
  * or each of its jobs would have to wait for one of them.
@@ -11,12 +11,12 @@
  * @module
  */
 import type { CancelTimer, Platform } from "../../platform.ts";
+import type { WaitClock } from "../../util/wait_clock.ts";
 import { TARGET_MS } from "../prefetch.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall } from "../records.ts";
 import { NEVER } from "../times.ts";
 import { ConnectionUse } from "./connection_use.ts";
-import type { WaitClock } from "./wait_clock.ts";
 
 /** Slow calls leave a connection to a queue for this long after it was active, in milliseconds. */
 const KEPT_MS = 2_000;
