@@ -31,6 +31,7 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await until("a poke was lost", () => app.logged.join().includes("Could not poke"));
     await app.call("losePokes");
     await until("all slots are busy", () => app.service.open.size === 8);
+    await until("prefetched jobs are back", async () => (await app.call("counts", "calls")).running === 8);
 
     for (const name of ["calls 0", "calls 2"]) await app.call("crash", name);
     await app.finishByCrons("calls");
