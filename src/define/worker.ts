@@ -28,6 +28,8 @@ export interface WorkerDefinition {
   readonly maxHeldBytes: number;
   /** @internal The most jobs of a drain whose budget names no number. */
   readonly maxJobs?: number;
+  /** @internal The binding whose objects run the jobs on Workers. Only set for the diagnosis. */
+  readonly runsIn?: "EDDY_DRAINS" | "EDDY_QUEUE" | undefined;
   readonly history?: boolean | undefined;
   readonly log: WorkerOptions["log"];
   readonly around: WorkerOptions["around"];

@@ -60,6 +60,7 @@ export class HistoryRecorder {
   #notedJobs = "";
   #notedAt: number;
   #notes = 0;
+  #connectionWaits = 0;
   /** Why the drain ends, according to the last note. Undefined before the first. */
   notedEnd: DrainEnd | null | undefined;
   #unconfirmed: Note[] = [];
@@ -73,6 +74,15 @@ export class HistoryRecorder {
     this.#deps = deps;
     this.#notedAt = this.#workedAt = deps.platform.now();
     this.#periodEndsAt = this.#notedAt + PERIOD_MS;
+  }
+
+  get queueName(): string {
+    return this.#deps.state.name;
+  }
+
+  /** Call when the queue's jobs keep waiting for connections. The next note takes that along. */
+  countConnectionWait(): void {
+    this.#connectionWaits += 1;
   }
 
   /** True if the store lacks counts of jobs, or a summary. */
@@ -147,7 +157,7 @@ export class HistoryRecorder {
     const { platform, state, events, writer } = this.#deps;
     const counters = this.#expectedCounters();
     const { acked: done, received: claimed, started: jobs } = counters;
-    const all = { ...counters, ...events.times, done, claimed, jobs };
+    const all = { ...counters, ...events.times, done, claimed, jobs, connectionWaits: this.#connectionWaits };
     for (const { job } of state.requests.flatMap(({ verdicts }) => verdicts)) {
       all.runs += job.pendingEnd ? 1 : 0;
       all.runMs += job.pendingEnd?.ranMs ?? 0;

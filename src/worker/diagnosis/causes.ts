@@ -4,6 +4,7 @@
  * @module
  */
 import type { QueueRules, QueueSizes } from "../../broker.ts";
+import type { WorkerDefinition } from "../../define/worker.ts";
 import type { DrainEnd } from "../../job/running/job_budget.ts";
 import { counted } from "../../util/counted.ts";
 import { exactDuration, timeSpan } from "../../util/duration_text.ts";
@@ -31,7 +32,7 @@ export interface QueueDiagnosis {
   readonly fix: string;
 }
 
-export interface QueueFacts extends QueueReading {
+export interface QueueFacts extends QueueReading, Pick<WorkerDefinition, "runsIn"> {
   readonly name: string;
   /** The handler's slots in one worker. 0 if the app has no handler, and undefined if the app is unknown. */
   readonly concurrency: number | undefined;
@@ -46,14 +47,17 @@ export interface QueueFacts extends QueueReading {
 
 /** A failing cron renews its note within this time, in milliseconds. */
 const FAILING_MS: number = 3 * NOTE_EVERY_MS;
+/** A wait for connections counts until the queue has worked this long without another, in milliseconds. */
+const CONNECTION_WAIT_MS = 120_000;
+const CONNECTIONS_PER_OBJECT = 5;
 
 const START_ONE =
   "Start a worker, or check that the cron runs and drains this queue. If it throws, its log has the error";
 const ADD_HANDLER = "Start the worker that has one. If there is none, add a handler or clear the queue";
-const ON_WORKERS =
-  'On Cloudflare\'s paid plan, pass plan: "paid" to createJobs. On its free plan, export a class that extends ' +
-  "jobs.QueueObject. In wrangler's settings, bind it as EDDY_DRAINS, list it in a migration's " +
-  "new_sqlite_classes, and keep the cron";
+const BIND_DRAINS =
+  "export a class that extends jobs.QueueObject. In wrangler's settings, bind it as EDDY_DRAINS, list it in a " +
+  "migration's new_sqlite_classes, and keep the cron";
+const ON_WORKERS = `On Cloudflare's paid plan, pass plan: "paid" to createJobs. On its free plan, ${BIND_DRAINS}`;
 const BUDGET_FIXES: Readonly<Partial<Record<DrainEnd, string>>> = {
   requests: `If you have set budget.maxRequests, raise it. ${ON_WORKERS}`,
   jobs: `If you have set budget.maxJobs, raise it. ${ON_WORKERS}`,
@@ -103,7 +107,7 @@ function faultOf(
 type Why = readonly [cause: QueueDiagnosis["cause"], why: string, fix: string];
 
 function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now: number): Why {
-  const { name, concurrency, lastAt, lastEndAt, lastDrain } = facts;
+  const { name, concurrency, lastAt, lastEndAt, connectionWaitAt, lastDrain } = facts;
   const { held, paused, rules } = sizes;
   if (paused) return ["paused", "The queue is paused", `Resume it, for example with \`eddy resume ${name}\``];
 
@@ -119,6 +123,13 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
     return ["long-job", why, isStuck ? fix : `${fix} and budget.maxTime`];
   }
   const budgetFix = report && BUDGET_FIXES[report.stopped];
+  const hasWaited = connectionWaitAt && lastAt && lastAt - connectionWaitAt < CONNECTION_WAIT_MS;
+  // A cron that waits for connections also uses up its time.
+  if (hasWaited && !isUndrained && (budgetFix === undefined || report?.stopped === "time")) {
+    const why =
+      "Slots are free, but the jobs wait for connections. On Workers, a drain's handlers share five";
+    return ["behind", why, connectionFix(facts, sizes)];
+  }
   if (budgetFix !== undefined)
     return ["budget", drained, isUndrained ? `${budgetFix}. Also check that the cron still runs` : budgetFix];
   const limit = !isUndrained || report?.stopped === "limits" ? limitOf(sizes, concurrency) : undefined;
@@ -128,6 +139,16 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
   if (isUndrained || held === 0) return ["not-drained", drained, START_ONE];
   const limits = rules === undefined ? "" : " and its limits";
   return ["behind", "The workers are busy", `Add workers, or raise the handler's concurrency${limits}`];
+}
+
+function connectionFix({ name, concurrency, runsIn }: QueueFacts, { rules }: QueueSizes): string {
+  const slots = concurrency && Math.min(concurrency, rules?.running ?? Infinity);
+  const count = slots ? Math.ceil(slots / CONNECTIONS_PER_OBJECT) : "<a fifth of its concurrency>";
+  const line = `objects: { ${/^[a-z_]\w*$/i.test(name) ? name : `"${name}"`}: ${count} }`;
+  if (runsIn === "EDDY_QUEUE")
+    return `With EDDY_QUEUE, a queue has one object, so spread the jobs over more queues. Or move them to Redis or NATS, bind EDDY_DRAINS, and pass \`${line}\` to createJobs`;
+  const fix = `Pass \`${line}\` to createJobs. Use more objects if a job makes several requests at once`;
+  return runsIn ? fix : `${fix}. If EDDY_DRAINS is not bound yet, ${BIND_DRAINS}`;
 }
 
 /** Returns the limit that keeps the jobs back, with its cure. A rate does so if slots stay free. */

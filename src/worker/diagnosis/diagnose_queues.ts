@@ -50,6 +50,7 @@ export async function diagnoseQueues(
       concurrency: definition && (slots.get(name) ?? 0),
       refusal: refused.get(name),
       workerError,
+      runsIn: definition?.runsIn,
       lastDrain,
       anyLastAt: Math.max(0, ...lastAts),
     };

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { connectionWaitIn } from "../history/activity.ts";
 import { MINUTE_MS } from "../history/entries.ts";
 import type { DrainReport } from "./report.ts";
 
@@ -25,8 +26,10 @@ export interface DrainNote extends LastDrain {
 export const NOTE_EVERY_MS: number = 5 * MINUTE_MS;
 const MAX_NAMED_QUEUES = 50;
 
-export function toNote(drain: LastDrain, queues: readonly string[]): string {
-  return JSON.stringify(queues.length > MAX_NAMED_QUEUES ? drain : { ...drain, queues });
+/** Returns the note that replaces `stored`. */
+export function toNote(drain: LastDrain, queues: readonly string[], stored: string | undefined): string {
+  const note = { ...drain, connectionWaitAt: connectionWaitIn(stored) };
+  return JSON.stringify(queues.length > MAX_NAMED_QUEUES ? note : { ...note, queues });
 }
 
 /** Returns undefined if there is no note, or if it has another form. */

@@ -74,7 +74,7 @@ function notes(
   // Over an open socket, a call is no request. Only a drain that has claimed jobs can tell.
   const isAffordable = requests.has(1) || (Boolean(end.report?.jobs) && !requests.paysForCalls);
   if (!history || names[0] === undefined || !isAffordable || !isNews(drain, stored)) return [];
-  const writing = broker.noteDrain?.(names[0], toNote(drain, names), WRITE_WAIT_MS);
+  const writing = broker.noteDrain?.(names[0], toNote(drain, names, stored), WRITE_WAIT_MS);
   // The note only informs people, so a refusal must not fail the drain.
   return writing === undefined ? [] : [writing.catch(() => {})];
 }

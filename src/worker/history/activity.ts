@@ -13,7 +13,15 @@ import {
 } from "../../broker.ts";
 import { isOfRuns } from "../../workflow/sweep.ts";
 import type { RunCounters } from "../events.ts";
-import { COUNTS, MINUTE_MS, minuteAt, named, readEntries, type StoredHistory } from "./entries.ts";
+import {
+  COUNTS,
+  type Counts,
+  MINUTE_MS,
+  minuteAt,
+  named,
+  readEntries,
+  type StoredHistory,
+} from "./entries.ts";
 
 /** Work is late once it has waited for this long, in milliseconds. */
 export const LATE_MS: number = 5 * MINUTE_MS;
@@ -27,6 +35,8 @@ export interface QueueReading extends Overdue {
   readonly lastAt?: number | undefined;
   /** The same for the last end of an attempt. It can be a minute too late. */
   readonly lastEndAt?: number | undefined;
+  /** The same for the last time that its jobs kept waiting for connections. */
+  readonly connectionWaitAt?: number | undefined;
   readonly drainNote?: string | undefined;
 }
 
@@ -63,16 +73,28 @@ export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<Que
     const due = await queue.readRecords?.({ kind: "due" });
     if (due?.hasMore === false && due.records.every(isOfRuns)) reading.recordOverdueMs = undefined;
   }
-  if (!hasHistory(broker, queue)) return { ...reading, lastAt: lastClaimAt };
+  if (!hasHistory(broker, queue))
+    return { ...reading, lastAt: lastClaimAt, connectionWaitAt: connectionWaitIn(reading.drainNote) };
   const stored = readEntries(history);
-  return { ...reading, stored, lastAt: stored.lastAt, lastEndAt: lastEndIn(stored) };
+  const lastEndAt = lastCountedAt(stored, ({ done, retried, dead, runs }) => done + retried + dead + runs);
+  const connectionWaitAt = lastCountedAt(stored, ({ connectionWaits }) => connectionWaits);
+  return { ...reading, stored, lastAt: stored.lastAt, lastEndAt, connectionWaitAt };
 }
 
-function lastEndIn({ minutes }: StoredHistory): number {
-  const ends = [...minutes].map(([minute, counts]) => {
-    const { done, retried, dead, runs } = named(COUNTS, counts);
-    return done + retried + dead + runs > 0 ? (minute + 1) * MINUTE_MS : 0;
-  });
+/** Returns the time that connection_waits.ts has put into a queue's note, in Unix milliseconds. */
+export function connectionWaitIn(text: string | undefined): number | undefined {
+  try {
+    return Number(JSON.parse(text || "{}").connectionWaitAt) || undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the end of the last minute with this count, or 0. */
+function lastCountedAt({ minutes }: StoredHistory, countOf: (counts: Counts) => number): number {
+  const ends = [...minutes].map(([minute, counts]) =>
+    countOf(named(COUNTS, counts)) > 0 ? (minute + 1) * MINUTE_MS : 0,
+  );
   return Math.max(0, ...ends);
 }
 

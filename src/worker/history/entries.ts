@@ -34,6 +34,7 @@ export const COUNTS = [
   "runs",
   "runMs",
   ...RUN_COUNTS,
+  "connectionWaits",
 ] as const;
 
 export type Counts = Record<(typeof COUNTS)[number], number>;

@@ -1,0 +1,64 @@
+/**
+ * Records that a queue's jobs keep waiting for connections: in its history, or else in its note. The
+ * diagnosis cannot tell that from the sizes, because such jobs count as held.
+ *
+ * @module
+ */
+import type { QueueView } from "../../loop/views.ts";
+import type { CancelTimer } from "../../platform.ts";
+import { MINUTE_MS } from "../history/entries.ts";
+import type { WorkerLoopDeps } from "../queue_setup.ts";
+import type { WorkerLoop } from "../worker_loop.ts";
+import type { IdleQueues } from "./idle_queues.ts";
+import { fromNote } from "./last_drain.ts";
+
+const SAMPLE_MS = 1_000;
+/** A burst is no shortage. Since the queue ran dry, samples with a wait must lead the others by this many. */
+const LEAST_LEAD = 10;
+
+/** Samples the open queues until the returned function is called. Records each at most once a minute. */
+export function watchConnectionWaits(
+  { broker, platform, queues, history }: WorkerLoopDeps,
+  loop: WorkerLoop,
+  idle: IdleQueues,
+): CancelTimer | undefined {
+  if (!history || platform.requestMeter === undefined) return undefined;
+  const record = ({ name, options }: QueueView, connectionWaitAt: number): void => {
+    const recorder = loop.recorders.find(({ queueName }) => queueName === name);
+    if (recorder !== undefined) return recorder.countConnectionWait();
+    // The first queue's note also tells of the last drain.
+    const isFirst = name === queues[0]?.handler.queue.name;
+    const note = JSON.stringify({ ...(isFirst && fromNote(idle.drainNote)), connectionWaitAt });
+    if (isFirst) idle.drainNote = note;
+    broker.noteDrain?.(name, note, options.settings.requestTimeoutMs).catch(() => {});
+  };
+  const samples = new Map<QueueView, { lead: number; recordedAt: number }>();
+  const sample = (): void => {
+    cancel = platform.setTimer(SAMPLE_MS, sample);
+    const now = Math.round(platform.wallNow());
+    for (const queue of loop.state.queues) {
+      const last = samples.get(queue) ?? { lead: 0, recordedAt: -Infinity };
+      const needed = neededLead(queue);
+      const step = waitsForConnection(queue) ? 1 : queue.wasEmpty ? -needed : -1;
+      const lead = Math.max(0, Math.min(needed, last.lead + step));
+      const isDue = lead === needed && now - last.recordedAt >= MINUTE_MS;
+      samples.set(queue, { lead, recordedAt: isDue ? now : last.recordedAt });
+      if (isDue) record(queue, now);
+    }
+  };
+  let cancel = platform.setTimer(SAMPLE_MS, sample);
+  return () => cancel();
+}
+
+/** A rate lets a burst through in each of its periods, so the waits have to outlast one. */
+function neededLead(queue: QueueView): number {
+  const { rules } = queue.options.settings;
+  return LEAST_LEAD + Math.max(rules?.rate?.perMs ?? 0, rules?.perKey?.rate?.perMs ?? 0) / SAMPLE_MS;
+}
+
+function waitsForConnection(queue: QueueView): boolean {
+  const { waiting, claimSize, calls, options } = queue;
+  // Under a rate, jobs wait at the broker. After a full claim, it probably has more.
+  const mayClaimMore = claimSize.lastFull && calls.size < (options.settings.rules?.running ?? Infinity);
+  return queue.takesJobs && queue.lacksConnection && (waiting.length > 0 || mayClaimMore);
+}
