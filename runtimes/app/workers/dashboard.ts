@@ -13,7 +13,7 @@ import type { RouteHandler, Tokens } from "../host.ts";
 import type { BaseJobs } from "../jobs.ts";
 import { refusal } from "../routes.ts";
 import { checkDrains } from "./drains/doctor.ts";
-import { ctx, type WorkersHost } from "./host.ts";
+import { ctx, drainsOf, namespaceOf, type WorkersHost } from "./host.ts";
 import { partsOf } from "./jobs.ts";
 
 export interface WorkersDashboardOptions extends DashboardOptions {
@@ -39,9 +39,11 @@ export function createDashboard(jobs: BaseJobs, options: WorkersDashboardOptions
 
 export function routeWithFiles(jobs: BaseJobs, files: Hono, options: DashboardOptions): RouteHandler {
   const apiOf = (host: WorkersHost, { token, readToken }: Tokens): RouteHandler => {
+    const runsIn = drainsOf(host.settings) ? "EDDY_DRAINS" : namespaceOf(host.settings) && "EDDY_QUEUE";
     const api = httpApi(
       {
         ...host.options,
+        definition: () => ({ ...host.settings.worker(host.env), runsIn }),
         dashboard: files,
         token: () => token,
         readToken: () => readToken,

@@ -15,6 +15,7 @@ import { eventsOf } from "../listeners.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import { WorkerLoop } from "../worker_loop.ts";
 import { BudgetWarnings } from "./budget_warnings.ts";
+import { watchConnectionWaits } from "./connection_waits.ts";
 import { IdleQueues } from "./idle_queues.ts";
 import { Lingering } from "./lingering.ts";
 import { keepMemos, recallMemos } from "./local_memos.ts";
@@ -147,7 +148,7 @@ async function openAndDrain(
     return await failWith(error);
   }
 
-  const isOutOfTime = await drain.run({
+  const running = drain.run({
     times: definition,
     signal,
     onAbort: (graceMs) => {
@@ -182,6 +183,8 @@ async function openAndDrain(
       },
     },
   });
+  const stopWatching = watchConnectionWaits(loopDeps, loop, idle);
+  const isOutOfTime = await running.finally(stopWatching);
   opening.close();
   keepMemos(queues, budget, loop.state.queues);
   if (log) loop.state.apart(() => warnings.report(log, isCrowdedOut));
