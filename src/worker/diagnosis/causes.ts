@@ -128,7 +128,7 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
   if (hasWaited && !isUndrained && (budgetFix === undefined || report?.stopped === "time")) {
     const why =
       "Slots are free, but the jobs wait for connections. On Workers, a drain's handlers share five";
-    return ["behind", why, connectionFix(facts, sizes)];
+    return ["behind", why, connectionFix(facts)];
   }
   if (budgetFix !== undefined)
     return ["budget", drained, isUndrained ? `${budgetFix}. Also check that the cron still runs` : budgetFix];
@@ -141,9 +141,10 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
   return ["behind", "The workers are busy", `Add workers, or raise the handler's concurrency${limits}`];
 }
 
-function connectionFix({ name, concurrency, runsIn }: QueueFacts, { rules }: QueueSizes): string {
-  const slots = concurrency && Math.min(concurrency, rules?.running ?? Infinity);
-  const count = slots ? Math.ceil(slots / CONNECTIONS_PER_OBJECT) : "<a fifth of its concurrency>";
+function connectionFix({ name, concurrency, runsIn }: QueueFacts): string {
+  const count = concurrency
+    ? Math.ceil(concurrency / CONNECTIONS_PER_OBJECT)
+    : "<a fifth of its concurrency>";
   const line = `objects: { ${/^[a-z_]\w*$/i.test(name) ? name : `"${name}"`}: ${count} }`;
   if (runsIn === "EDDY_QUEUE")
     return `With EDDY_QUEUE, a queue has one object, so spread the jobs over more queues. Or move them to Redis or NATS, bind EDDY_DRAINS, and pass \`${line}\` to createJobs`;

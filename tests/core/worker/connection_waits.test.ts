@@ -40,7 +40,7 @@ describe.each(["bounded", "lasting"])("in a %s drain", (kind) => {
   test.each([
     ["one slot too many", { "a:b": { concurrency: 6 } }, 'objects: { "a:b": 2 }'],
     ["a rate that is out of reach", { a: rate(10, "1s") }, "objects: { a: 4 }"],
-    ["a running limit that is out of reach", { a: { limits: { running: 12 } } }, "objects: { a: 3 }"],
+    ["a running limit that is out of reach", { a: { limits: { running: 12 } } }, "objects: { a: 4 }"],
     ["few slots beside a busy queue", { a: { concurrency: 4 }, b: {} }, "objects: { a: 1 }"],
     ["five slots", { a: { concurrency: 5 } }, "behind"],
     ["one slot beside a busy queue", { a: { concurrency: 1 }, b: {} }, "behind"],
