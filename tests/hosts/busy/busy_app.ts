@@ -22,7 +22,6 @@ async function produce(app: App, scale: number, callsAtOnce: number): Promise<Re
     return { name: calls[queue]++, ms, sendsMail };
   };
 
-  await app.enqueue("reports", 1, () => ({ name: "long" }));
   await app.enqueue("summaries", 17 * callsAtOnce, (n) =>
     body("summaries", seconds(uneven(n, 2, 10)), n % (4 * callsAtOnce) === 0),
   );
@@ -57,6 +56,8 @@ export async function runBusyApp(setup: Setup, scale: number) {
   await using app = await deploy("busy_worker.ts", setup, { scale });
   const { callsOf, repeated } = app.service;
 
+  // The long job keeps the first cron going until the backlog comes.
+  await app.enqueue("reports", 1, () => ({ name: "long" }));
   await app.enqueue("mails", MAILS_AT_ONCE, (name) => ({ name, ms: 20 }));
   void app.cron();
   using _crons = setInterval(app.cron, 60_000 * scale);
@@ -83,7 +84,7 @@ export async function runBusyApp(setup: Setup, scale: number) {
 
   const [mails, summaries] = [callsOf("mails"), callsOf("summaries")];
   const queues = [...expected.map(([queue]) => queue), "occurrences"];
-  const busyCallsOf = (queue: string) => callsOf(queue).filter(({ dueAt }) => dueAt >= busyFrom);
+  const busyCallsOf = (queue: string) => callsOf(queue).slice(queue === "mails" ? MAILS_AT_ONCE : 0);
   return {
     failures: [...errors, ...(await app.failures())],
     repeatedEffects: repeated(),
