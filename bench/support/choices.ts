@@ -13,7 +13,7 @@ export function choose<const Lists extends readonly (readonly string[])[]>(
   words: readonly string[],
   ...lists: Lists
 ): { [At in keyof Lists]: Lists[At][number][] } {
-  const known = lists.flat();
+  const known = (lists as readonly (readonly string[])[]).flat();
   const unknown = words.find((word) => !known.includes(word));
   if (unknown !== undefined) throw new Error(`Unknown case "${unknown}". Use some of ${known.join(", ")}`);
   return lists.map((list) => {

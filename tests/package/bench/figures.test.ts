@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { alternate } from "../../../bench/support/alternate.ts";
 import { atLeast, atMost } from "../../../bench/support/bench.ts";
+import { choose } from "../../../bench/support/choices.ts";
 import { median, quantile, written } from "../../../bench/support/figures.ts";
 import { help, readCommandLine } from "../../../bench/support/options.ts";
 import { jsonLine, tableLine } from "../../../bench/support/table.ts";
@@ -112,5 +113,10 @@ describe("the command line", () => {
     expect(readCommandLine(["--fast"], known)).toMatchObject({ kind: "wrong" });
     expect(readCommandLine(["--help"], known)).toEqual({ kind: "help" });
     expect(help([{ name: "core", title: "the loop" }])).toContain("  core  the loop\n");
+  });
+
+  test("of a program narrows only the lists whose cases it names", () => {
+    expect(choose(["NATS"], ["Redis", "NATS"], known)).toEqual([["NATS"], known]);
+    expect(() => choose(["hush"], known)).toThrow('Unknown case "hush". Use some of core, link');
   });
 });
