@@ -105,11 +105,11 @@ export class SimulatedObject {
     );
   }
 
-  /** A poke from a Worker, which begins an event. */
-  poke(): void {
+  /** A poke from a Worker, which begins an event. A cron's names no queues. */
+  poke(queues?: readonly string[]): void {
     this.#began("poke");
     this.drains.events.began();
-    this.drains.poke();
+    this.drains.poke(queues);
   }
 
   /** The global `fetch`. */

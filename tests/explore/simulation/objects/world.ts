@@ -109,7 +109,7 @@ export class ObjectWorld {
   async #arrive(plan: AppQueue, { atMs, count, delayMs = 0, isSilent }: Arrival): Promise<void> {
     const dueAt = Math.max(atMs + delayMs, isSilent ? nextCronAt(atMs) : 0);
     for (let left = count; left > 0; left--) await this.#enqueue(plan, dueAt, delayMs);
-    if (!isSilent) this.object.poke();
+    if (!isSilent) this.object.poke([plan.name]);
   }
 
   async #ending(plan: AppQueue): Promise<void> {
@@ -118,7 +118,7 @@ export class ObjectWorld {
     if (!this.#dice.chance(plan.mailShare ?? 0)) return;
     await this.#enqueue({ name: "mails" }, now);
     // A handler's poke begins no event.
-    this.object.drains.poke();
+    this.object.drains.poke(["mails"]);
   }
 
   async #enqueue({ name, keys }: Pick<AppQueue, "name" | "keys">, dueAt: number, delay = 0): Promise<void> {
