@@ -243,7 +243,7 @@ export const CORE: readonly Mutant[] = [
     name: "refusal-is-final",
     loses: "a broker that may lose jobs is not asked again",
     file: "src/loop/queue_consumer.ts",
-    search: "if (error instanceof BrokerRefusedError) return this.#refuse(error);",
+    search: "if (error instanceof BrokerRefusedError && !state.worker.mustGoOn) return this.#refuse(error);",
     replace: "",
     tests: ["tests/core/loop/errors.test.ts"],
   },
