@@ -139,8 +139,12 @@ export class SimulatedObject {
       () =>
         new Promise((resolve, reject) => {
           signal?.throwIfAborted();
-          signal?.addEventListener("abort", () => reject(signal.reason));
-          this.serve(request?.url ?? String(input)).then(() => resolve(new Response()), reject);
+          const abort = () => reject(signal?.reason);
+          signal?.addEventListener("abort", abort);
+          this.serve(request?.url ?? String(input))
+            .then(() => resolve(new Response()), reject)
+            // A listener keeps a combined signal in memory, and with it the whole world.
+            .finally(() => signal?.removeEventListener("abort", abort));
         }),
     );
   };
