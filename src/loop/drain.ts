@@ -144,6 +144,7 @@ class Drain {
     } finally {
       signal?.removeEventListener("abort", beginStop);
       budget.requests.isSettled = true;
+      budget.connections.close();
     }
   }
 

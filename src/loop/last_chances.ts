@@ -10,7 +10,8 @@
  * line when its last chances have run, or when another worker probably has them. A drain in which nothing
  * runs yet releases the other jobs instead.
  *
- * Between two last chances, the other queues get a turn if they have stood still for a second.
+ * Between two last chances, another queue gets a turn if it has stood still for a second, and for as long as
+ * one of its jobs takes. All queues have to wait for that job.
  *
  * @module
  */
@@ -68,13 +69,16 @@ export function owesTurn(queue: QueueState): boolean {
 /** Lets the queues outside the line claim for a moment, and moves the first queue to the line's end. */
 export function giveTurn(worker: WorkerState<QueueState>, now: number): void {
   const { aloneLine, queues } = worker;
-  worker.aloneMs = 0;
   aloneLine.push(...aloneLine.splice(0, 1));
   for (const queue of queues) {
     if (aloneLine.includes(queue)) continue;
+    queue.stoodStillMs += worker.aloneMs;
+    if (queue.stoodStillMs < (queue.claimSize.averageMs ?? 0)) continue;
+    queue.stoodStillMs = 0;
     queue.turnEndsAt = now + TURN_MS;
     worker.pollAgain(queue.name);
   }
+  worker.aloneMs = 0;
 }
 
 export function othersTurnEndsAt({ queues }: WorkerState<QueueState>): number {

@@ -116,6 +116,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   othersAlone = 0;
   /** Until when it may claim although last chances of other queues wait. */
   turnEndsAt = AT_ONCE;
+  /** How long those have run since its last turn. */
+  stoodStillMs = 0;
 
   // --- the end of a drain ---
   /** True if the drain's last claim found the queue empty. */

@@ -95,9 +95,8 @@ export class WorkerState<Queue extends QueueFacts> {
     queue.pollNow();
   }
 
-  /** Call when a drain has new work. If it is a lasting one, its empty queues wait for their due jobs again. */
+  /** Call when a claim has brought jobs. A drain then goes on, so its empty queues take jobs again. */
   resumeEmptyQueues(): void {
-    if (this.budget?.kind !== "lasting") return;
     for (const queue of this.queues) if (queue.stoppedTaking === "empty") queue.stoppedTaking = undefined;
   }
 

@@ -35,6 +35,10 @@ export class WaitClock {
     this.#waitedMs = Math.max(this.#waitedMs, (request.sentAt ?? now) - request.dueAt);
   }
 
+  giveUp(timeout: Error): void {
+    this.timeout = timeout;
+  }
+
   /** Returns how much is left of a timeout that would have ended at `endsAt`, in milliseconds. */
   leftMs(endsAt: number, now: number): number {
     let least = this.#inFlight.size === 0 ? 0 : Number.POSITIVE_INFINITY;

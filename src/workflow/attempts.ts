@@ -197,7 +197,7 @@ export class Attempts {
   }
 
   #timeOut(attempt: Attempt, endsAt: number): void {
-    const { platform, spending } = this.#deps;
+    const { platform } = this.#deps;
     const { call, clock, controller, settings } = attempt;
     const leftMs = clock?.leftMs(endsAt, platform.now()) ?? 0;
     if (leftMs > 0) {
@@ -208,7 +208,7 @@ export class Attempts {
       `The step ran longer than its timeout of ${settings.timeoutMs} ms`,
       "TimeoutError",
     );
-    const giveUp = (): void => clock && spending?.timedOut(clock, error);
+    const giveUp = (): void => clock?.giveUp(error);
     this.#end(attempt, { error, why: "silent" });
     if (call.hasUndo && this.#interruption === undefined) {
       this.#late.add(attempt);

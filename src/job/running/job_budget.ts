@@ -70,12 +70,6 @@ export class JobSpending {
     return ofHandler;
   }
 
-  /** Call when a step has timed out. Its requests lose their connections if others need them. */
-  timedOut(clock: WaitClock, timeout: Error): void {
-    clock.timeout = timeout;
-    this.#budget.connections.reclaim();
-  }
-
   async #request(
     clock: WaitClock | undefined,
     needsConnection: boolean,
@@ -84,8 +78,8 @@ export class JobSpending {
     const platform = this.#platform;
     let signal = init?.signal ?? (input instanceof Request ? input.signal : undefined);
     let request: Parameters<typeof send> = [input, init];
-    // Unlike `job.fetch`, the global one would keep its connection after a timeout.
-    const controller = clock && needsConnection && platform.requestMeter ? new AbortController() : undefined;
+    // A request that hangs must not keep its connection for ever.
+    const controller = needsConnection && platform.requestMeter ? new AbortController() : undefined;
     if (controller) {
       signal = signal ? AbortSignal.any([signal, controller.signal]) : controller.signal;
       const isPlain = !init || Object.getPrototypeOf(init) === Object.prototype;

@@ -244,10 +244,7 @@ export class DrainBudget implements Budget<QueueState> {
   // --- claims ---
 
   slotsToFill(queue: QueueState, slots: number, now: number): number {
-    // The broker counts a rate at the claim. Jobs that waited here would leave in a burst with later ones.
-    if (this.connections.useOf(queue)?.hasRate) return Math.min(slots, this.connections.room(queue, now));
-    // One job waits for the next free connection. A bounded drain has too few requests for small claims.
-    return this.kind === "lasting" ? Math.min(slots, this.connections.room(queue, now) + 1) : slots;
+    return Math.min(slots, this.connections.roomToClaim(queue, this.kind, now));
   }
 
   roomFor(queue: QueueState, wanted: number, now: number): Room {
@@ -421,7 +418,6 @@ export class DrainBudget implements Budget<QueueState> {
     const now = this.#platform.now();
     this.costsOf(queue).record(call, now - call.startedAt, cutShort !== undefined);
     this.connections.useOf(queue)?.ended(call, now);
-    if (call.clock?.timeout) this.connections.reclaim();
     this.endedCalls += 1;
     renewed?.spend(0);
     // The queue takes no more jobs until the renewal.

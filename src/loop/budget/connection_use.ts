@@ -112,12 +112,12 @@ export class ConnectionUse {
     return Math.max(this.open, needed, Math.min(1, this.waiting));
   }
 
-  /** True if it would start a job on a free connection or, under a rate, claim one. */
+  /** True if it would start a job on a free connection or claim one. See `Connections.roomToClaim`. */
   wantsOne(now: number): boolean {
     const { queue } = this;
     if (this.fetches === false || !queue.takesJobs || queue.freeSlots === 0) return false;
     if (queue.waiting.length > 0) return !queue.isFillingBatch(now);
-    if (!this.hasRate || queue.isClaiming) return false;
+    if (queue.isClaiming || (!this.hasRate && queue.worker.queues.length > 1)) return false;
     return Math.min(queue.pollAt, queue.retryAt) <= now || (queue.holdsNoLease && !queue.foundEmpty);
   }
 }

@@ -17,9 +17,12 @@ import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall } from "../records.ts";
 import { NEVER } from "../times.ts";
 import { ConnectionUse } from "./connection_use.ts";
+import type { DrainKind } from "./planning.ts";
 
 /** Slow calls leave a connection to a queue for this long after it was active, in milliseconds. */
 const KEPT_MS = 2_000;
+/** A request that its job has left behind may take this long, in milliseconds, as one in `waitUntil` may. */
+const LEFT_BEHIND_MS = 30_000;
 
 /** A request that needs a connection. */
 export interface HandlerRequest {
@@ -27,7 +30,7 @@ export interface HandlerRequest {
   readonly from: { readonly queue: string; readonly call: HandlerCall } | undefined;
   readonly clock: WaitClock | undefined;
   readonly signal: AbortSignal | undefined;
-  /** Aborts `signal`. Set if the request may outlast a timeout. */
+  /** Aborts `signal`. Set where the platform limits requests. */
   readonly controller: AbortController | undefined;
   /** True to go before the other requests of its queue. */
   readonly isUrgent: boolean;
@@ -47,7 +50,8 @@ export class Connections {
   readonly #limit: number;
   /** The queue that last started a job is the last. Empty if the host has no limit. */
   readonly #uses = new Map<string, ConnectionUse>();
-  readonly #inFlight = new Set<HandlerRequest>();
+  /** The requests without a response, and when they were made. */
+  readonly #inFlight = new Map<HandlerRequest, number>();
   readonly #line: Waiter[] = [];
   #free: number;
   #cancelTimer: CancelTimer | undefined;
@@ -92,11 +96,23 @@ export class Connections {
       left -= theirs - other.open;
       if ((theirs === taken ? hasWaitedLonger : theirs < taken) && other.wantsOne(now)) ahead += 1;
     }
-    const forOthers = ahead || (taken > 0 && this.#owesLast(own, now) ? 1 : 0);
-    // Jobs under a rate have had their turn before their claim. In other queues, a first job has to show
-    // whether they need connections at all.
-    const skipsTurn = own.hasRate ? taken > 0 && left > 0 : own.fetches === undefined;
-    return own.room(Math.max(skipsTurn || queue.worker.running === 0 ? 1 : 0, left - forOthers), now);
+    const forOthers = ahead || (taken > 0 && this.#owedTo(own, now).length > 0 ? 1 : 0);
+    // Jobs under a rate have had their turn before their claim.
+    const reserved = own.hasRate && queue.waiting.length > 0 ? Math.min(taken, this.#free + own.open) : 0;
+    // In other queues, a first job has to show whether they need connections at all.
+    const isFirst = queue.worker.running === 0 || (own.fetches === undefined && !own.hasRate);
+    return own.room(Math.max(isFirst ? 1 : 0, reserved, left - forOthers), now);
+  }
+
+  /** Returns the most slots that a claim should fill. */
+  roomToClaim(queue: QueueState, kind: DrainKind, now: number): number {
+    const own = this.useOf(queue);
+    // The broker counts a rate at the claim. Jobs that waited here would leave in a burst with later ones.
+    if (own?.hasRate && this.#others(own).some((other) => other.taken(now) > 0)) return this.room(queue, now);
+    // A bounded drain has too few requests for small claims.
+    if (kind === "bounded") return NEVER;
+    // Among several queues, one job waits for its turn. A lone queue leaves that job to other objects.
+    return this.room(queue, now) + (this.#uses.size > 1 ? 1 : 0);
   }
 
   /** Returns when a waiting queue may get a connection that another has not used after all. */
@@ -109,20 +125,15 @@ export class Connections {
     return Math.min(...ends.filter((at) => at > now));
   }
 
-  /** True if a queue of slow calls has to leave the last connection to one that is between its jobs. */
-  #owesLast(own: ConnectionUse, now: number): boolean {
-    return (
-      own.isSlow &&
-      this.#someOther(
-        own,
-        (other) => other.fetches === true && now < other.activeAt + KEPT_MS && other.taken(now) === 0,
-      )
-    );
+  /** Returns the queues between their jobs, to which this one's slow calls leave the last connection. */
+  #owedTo(own: ConnectionUse, now: number): ConnectionUse[] {
+    const isBetweenJobs = (other: ConnectionUse): boolean =>
+      other.fetches !== false && now < other.activeAt + KEPT_MS && other.taken(now) === 0;
+    return own.isSlow ? this.#others(own).filter(isBetweenJobs) : [];
   }
 
-  #someOther(own: ConnectionUse | undefined, test: (other: ConnectionUse) => boolean): boolean {
-    for (const other of this.#uses.values()) if (other !== own && test(other)) return true;
-    return false;
+  #others(own?: ConnectionUse): ConnectionUse[] {
+    return [...this.#uses.values()].filter((use) => use !== own);
   }
 
   // --- requests ---
@@ -133,12 +144,13 @@ export class Connections {
     const use = from && this.#uses.get(from.queue);
     let connectedAt: number | undefined;
     if (from) use?.requested(from.call, this.#platform.now());
-    this.#inFlight.add(request);
+    this.#inFlight.set(request, this.#platform.now());
     try {
       if (this.#mayTake(use)) this.#take(use);
       else await this.#turn(request, use);
       connectedAt = this.#platform.now();
-      this.reclaim();
+      this.#reclaim();
+      this.#watch();
       return await send();
     } finally {
       this.#inFlight.delete(request);
@@ -149,14 +161,29 @@ export class Connections {
         if (from) use?.answered(from.call, now - connectedAt, now);
       }
       this.#serveLine();
-      if (this.#someOther(undefined, (other) => other.wantsOne(now))) this.onFreed?.();
+      if (this.#others().some((other) => other.wantsOne(now))) this.onFreed?.();
     }
   }
 
-  /** If connections are scarce, aborts the requests of calls and steps that have timed out. */
-  reclaim(): void {
-    if (this.#free > 1) return;
-    for (const { clock, controller } of this.#inFlight) if (clock?.timeout) controller?.abort(clock.timeout);
+  /** If no connection is free, aborts the requests for which no job waits any more. */
+  #reclaim(): void {
+    if (this.#free > 0) return;
+    const now = this.#platform.now();
+    for (const [{ clock, controller, from }, madeAt] of this.#inFlight) {
+      if (clock?.timeout) controller?.abort(clock.timeout);
+      else if (from?.call.isOver && now >= madeAt + LEFT_BEHIND_MS)
+        controller?.abort(new DOMException("The request has outlived its job", "TimeoutError"));
+    }
+  }
+
+  /** Keeps a timer while connections are scarce, since requests can hang, and a kept one can stay unused. */
+  #watch(): void {
+    if (this.#cancelTimer !== undefined || (this.#free > 0 && this.#line.length === 0)) return;
+    this.#cancelTimer = this.#platform.setTimer(TARGET_MS, () => {
+      this.#cancelTimer = undefined;
+      this.#reclaim();
+      this.#serveLine();
+    });
   }
 
   /** False if no connection is free, or if the last one is for a job that is about to start. */
@@ -167,8 +194,10 @@ export class Connections {
       own.open > 0
         ? other.taken(now) > 0 || other.wantsOne(now)
         : other.hasRate && !own.hasRate && other.taken(now) > 0;
-    if (own.open > 0 && this.#owesLast(own, now)) return false;
-    return !this.#someOther(own, (other) => other.open === 0 && goesFirst(other));
+    // A running job only waits for a queue that probably has more jobs.
+    const isOwed = this.#owedTo(own, now).some(({ hasRate, queue }) => hasRate || !queue.wasEmpty);
+    if (own.open > 0 && isOwed) return false;
+    return !this.#others(own).some((other) => other.open === 0 && goesFirst(other));
   }
 
   #take(use: ConnectionUse | undefined): void {
@@ -197,18 +226,21 @@ export class Connections {
     });
   }
 
-  readonly #serveLine = (): void => {
-    this.#cancelTimer?.();
+  #serveLine(): void {
     while (this.#free > 0 && this.#line.length > 0) {
       const next = this.#line.reduce((first, one) => (rankOf(one) < rankOf(first) ? one : first));
-      if (!this.#mayTake(next.use)) {
-        // The job for which the connection is kept may never use it.
-        this.#cancelTimer = this.#platform.setTimer(TARGET_MS, this.#serveLine);
-        return;
-      }
+      if (!this.#mayTake(next.use)) break;
       next.leave();
     }
-  };
+    this.#watch();
+  }
+
+  /** Call when the drain is over. Requests that handlers have left behind then just take turns. */
+  close(): void {
+    this.#uses.clear();
+    this.#serveLine();
+    this.#cancelTimer?.();
+  }
 }
 
 /** Among equals, a queue with a rate goes first. Its delayed requests would leave in a burst with later ones. */

@@ -49,6 +49,25 @@ describe("a drain of 50 s", () => {
   );
 });
 
+test.each(["bounded", "lasting"])(
+  "a %s drain that finds a long job at its end serves its other queues again",
+  async (kind) => {
+    const world = new BusyWorld(kind);
+    let hasLong = false;
+    world.broker.survey = async (all) =>
+      all.map(({ name }) => (name === "long" && !hasLong ? { kind: "idle", delayed: 0 } : { kind: "busy" }));
+    await world.add(1, {}, "mails");
+    await world.add(1, { delayMs: 20_000 }, "mails");
+    await world.add(1, {}, "long");
+    const queues = [
+      queue("mails").handle(() => (hasLong = true)),
+      queue("long").handle(world.takes(100_000)),
+    ];
+    await world.drain({ queues }, { maxWaitMs: 0 });
+    expect(startsOf(world, "mails")[1]).toBeWithin(20_000, 21_000);
+  },
+);
+
 describe("a lasting drain", () => {
   const drain = (world, options) => world.drain(options, { maxWaitMs: 0 });
   const everyTenSeconds = (handler) => schedules(every("tick", "10s", handler, "tick"));

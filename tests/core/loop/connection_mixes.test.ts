@@ -1,0 +1,120 @@
+/** Tests mixes of queues that have stalled or starved other job queues, limiters and pools. */
+import { expect, test } from "bun:test";
+import { queue } from "../../../runtimes/app/mod.ts";
+import { BusyWorld } from "../../support/busy_world.ts";
+
+const rate = (jobs) => ({ concurrency: 20, limits: { rate: { jobs, per: "1s" } } });
+const times = (count, make) => Promise.all(Array.from({ length: count }, make));
+
+/** Drains queues given as `name: [jobs, handler, options]`. `endOf` has the time of each one's last success. */
+async function drain(world, all, budget) {
+  const [queues, endOf] = [[], {}];
+  for (const [name, [count, handler, options]] of Object.entries(all)) {
+    await world.add(count, {}, name);
+    const timed = async (job) => {
+      await handler(job);
+      endOf[name] = world.platform.now();
+    };
+    queues.push(queue(name).handle(timed, options));
+  }
+  return { ...(await world.drain({ queues }, budget)), endOf };
+}
+const alike = (names, one) => Object.fromEntries([...names].map((name) => [name, one]));
+
+test("six queues with a rate do not wait for each other while all connections are free", async () => {
+  const world = new BusyWorld("lasting");
+  const rated = alike("abcdef", [1, () => world.call("mail", 30), rate(2)]);
+  await drain(world, { reports: [1, world.takes(100_000)], ...rated });
+  expect(world.timesOf("mail")[5]).toBeLessThan(1_000);
+});
+
+test("three busy queues with a rate use all five connections", async () => {
+  const world = new BusyWorld("lasting");
+  const { ms } = await drain(world, alike("abc", [30, () => world.call("slow", 2_000), rate(5)]));
+  expect(ms).toBeLessThan(1.1 * 36_050);
+});
+
+test("a turn between last chances does not make all queues wait for a long job each time", async () => {
+  const world = new BusyWorld("lasting");
+  await world.add(6, {}, "exports");
+  await (await world.engineQueue("exports", 100)).claim({ leaseId: "gone", max: 6, waitMs: 0 });
+  await world.platform.pass(101);
+  world.addIn(500, "videos", 6);
+  world.addIn(500, "mails", 100);
+  const { endOf } = await drain(world, {
+    exports: [0, world.takes(2_000), { maxAttempts: 2, concurrency: 6 }],
+    videos: [0, world.takes(60_000)],
+    mails: [0, world.takes(100)],
+  });
+  // 0.7.0 took 23 s. This allows for one video more.
+  expect(endOf.mails).toBeLessThan(90_000);
+});
+
+test("hanging requests of jobs that have ended give their connections back", async () => {
+  const world = new BusyWorld("lasting");
+  const giveUp = () => Promise.race([world.call("hook", Infinity), world.platform.sleep(1_000)]);
+  world.addIn(500, "mails", 3);
+  const { acked } = await drain(world, {
+    hooks: [5, giveUp, { concurrency: 5, timeout: "5s" }],
+    mails: [0, () => world.call("mail", 30), { timeout: "5s" }],
+  });
+  expect(acked).toBe(8);
+});
+
+test("a queue with a rate that is known to make no requests runs while all connections are taken", async () => {
+  const world = new BusyWorld("lasting");
+  world.addIn(1_000, "local", 5);
+  const { endOf } = await drain(world, {
+    local: [1, world.takes(30), rate(2)],
+    slow: [5, () => world.call("slow", 60_000), { concurrency: 5 }],
+  });
+  expect(endOf.local).toBeLessThan(5_000);
+});
+
+test("a running job's request does not wait long for a connection that nobody uses", async () => {
+  const world = new BusyWorld("lasting");
+  for (let number = 0; number < 12; number++) world.addIn(100 + 1_500 * number, "mails");
+  const { endOf } = await drain(world, {
+    pages: [10, () => times(5, () => world.call("page", 2_000))],
+    mails: [1, () => world.call("mail", 30)],
+  });
+  expect(endOf.pages).toBeLessThan(1.1 * 20_210);
+});
+
+test("four requests outlive their timeouts while no other needs a connection", async () => {
+  const world = new BusyWorld("lasting");
+  const { endOf } = await drain(world, {
+    slow: [4, () => world.call("slow", 9_000), { concurrency: 4, timeout: "5s", maxAttempts: 1 }],
+    local: [1, world.takes(15_000)],
+  });
+  expect(endOf.slow).toBeDefined();
+});
+
+test("jobs with a rate that fetch after 300 ms leave in no burst beside slow calls", async () => {
+  const world = new BusyWorld("lasting");
+  world.addIn(1_000, "mails", 40);
+  await drain(world, {
+    slow: [40, () => world.call("slow", 8_000), { concurrency: 20 }],
+    mails: [0, () => world.platform.sleep(300).then(() => world.call("mail", 30)), rate(2)],
+  });
+  const all = world.timesOf("mail");
+  expect(Math.max(...all.map((from) => all.filter((at) => at >= from && at < from + 900).length))).toBe(2);
+});
+
+test("an object does not keep a job from others while it has no connection for it", async () => {
+  const world = new BusyWorld("lasting");
+  let sizes = null;
+  await world.add(6);
+  const engine = await world.engineQueue();
+  world.platform.setTimer(20_000, async () => (sizes = await engine.sizes()));
+  await drain(world, { work: [0, () => world.call("slow", 60_000), { concurrency: 10 }] });
+  expect(sizes).toMatchObject({ held: 5, ready: 1 });
+});
+
+test("a rate that is never reached costs a free cron no jobs", async () => {
+  const world = new BusyWorld();
+  let calls = 0;
+  const work = [100, () => world.call("mail", 500 + ((calls++ * 379) % 1_000)), rate(100)];
+  const { acked } = await drain(world, { work }, { maxRequests: 50, maxMs: 50_000 });
+  expect(acked).toBeGreaterThan(0.9 * 32);
+});
