@@ -35,6 +35,8 @@ export interface WorkerLoopDeps {
   readonly around: Around | undefined;
   readonly schedules: WorkerSchedules | undefined;
   readonly queues: readonly WorkerQueue[];
+  /** All queues of the app, of which a drain may run only some. Default `queues`. */
+  readonly appQueues?: readonly WorkerQueue[];
   /** The most bytes of bodies that the worker holds. Its queues share them equally. */
   readonly maxHeldBytes: number;
   /** True to write the history of the queues, if the broker keeps one. */
@@ -127,7 +129,7 @@ export function contextOf(
   runner: () => QueueRunner,
   changed: () => void,
 ): JobContext<ActiveJob> {
-  const { broker, platform, log, queues, budget } = deps;
+  const { broker, platform, log, appQueues = deps.queues, budget } = deps;
   const endsAt = () => budget?.time.workEndsAtWall ?? NEVER;
   const { timeoutMs = NEVER, settings } = options;
   const hasLimits = (settings.rules?.rate ?? settings.rules?.running) !== undefined;
@@ -145,7 +147,7 @@ export function contextOf(
       deps.around && !LASTING_AROUNDS.has(deps.around) ? undefined : budget ? deps.functionOwner : state,
     hasSpareSlots: () => !budget && !hasLimits && state.calls.size <= options.concurrency / 2,
     Engine: Execution,
-    isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),
+    isPlainQueue: (name) => appQueues.some((one) => one.handler.queue.name === name && !one.handler.workflow),
     signalPollMs: () => (state.isWatched ? 10_000 : budget?.isRemote ? 5_000 : 1_000),
     readRecords: (query) =>
       outsideHandlers(platform, async () => {

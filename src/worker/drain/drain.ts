@@ -112,6 +112,7 @@ async function openAndDrain(
     around: definition.around,
     schedules: definition.schedules,
     queues,
+    appQueues: definition.queues,
     maxHeldBytes: definition.maxHeldBytes,
     history: definition.history !== false,
     budget,

@@ -179,4 +179,16 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await CROSSINGS[name](name);
     await app.saw(name);
   });
+
+  test("a cancel aborts a run's plain child in another object", async () => {
+    const child = { name: "held-child", to: "mails", heeds: true };
+    app.service.holds = true;
+    const { id } = await app.call("enqueue", "runs", { name: "cancelled", child });
+    await app.saw("held-child");
+    // The cancelled run sends an alert of its own.
+    app.effects.delete("alert");
+    await app.call("cancel", "runs", id);
+    await app.saw("aborted.held-child");
+    app.release();
+  });
 });

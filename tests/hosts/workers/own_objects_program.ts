@@ -5,7 +5,11 @@ const report = async (what) => await (await fetch(`${env.SINK}/${what}`)).text()
 
 export function appOf({ createJobs, every, jobFor, queue, schedules }, options = JSON.parse(env.APP)) {
   async function handle(job) {
-    const { name = "alert", retryIn, fails, followUp, next } = job.body;
+    const { name = "alert", retryIn, fails, followUp, next, heeds } = job.body;
+    if (heeds)
+      return await fetch(`${env.SINK}/${name}`, { signal: job.signal }).catch(() =>
+        report(`aborted.${name}`),
+      );
     await report(name === "occurrence" ? `${name}.${job.id}` : job.attempt > 1 ? `${name}.again` : name);
     if (fails) throw new Error("It failed");
     if (retryIn && job.attempt === 1) return job.retry({ delay: retryIn });

@@ -8,7 +8,7 @@ import { brokerWarnings } from "../../broker_warnings.ts";
 import { COMMIT_MS } from "../../waker.ts";
 import { drainsOf, type WorkersHost } from "../host.ts";
 import { GAP_MS, Pokes } from "./pokes.ts";
-import { definitionFor, firstRole, firstRoles } from "./roles.ts";
+import { firstRole, firstRoles, queuesOf, withSlotsOf } from "./roles.ts";
 
 const UNUSED =
   "The options objects and locationHint have no effect here. They need Redis, NATS or Postgres as the broker, " +
@@ -45,7 +45,13 @@ export function pokingHost(host: WorkersHost): WorkersHost {
       const missed = (await Promise.all(sending)).flat();
       if (missed.length === 0) return;
       // The cron stands in for the objects that are out of reach, or have used up their daily allowance.
-      await host.scheduled(event, (worker, ...rest) => via(definitionFor(settings, missed, worker), ...rest));
+      await host.scheduled(event, (worker, deps, options) =>
+        via(
+          withSlotsOf(settings, 0, worker),
+          { ...deps, queues: queuesOf(settings, missed, worker) },
+          options,
+        ),
+      );
     },
   };
 }

@@ -14,7 +14,7 @@ import type { ObjectContext } from "../../../workers/types.ts";
 import type { WorkersHost } from "../host.ts";
 import type { Poke } from "./binding.ts";
 import { localObjects, Pokes } from "./pokes.ts";
-import { definitionFor, firstRole, nextRoles, objectName, type Role } from "./roles.ts";
+import { firstRole, nextRoles, objectName, queuesOf, type Role, withSlotsOf } from "./roles.ts";
 
 export class RoleDrains {
   readonly host: WorkersHost;
@@ -27,9 +27,8 @@ export class RoleDrains {
   /** @param role undefined for an object that only passes pokes on. */
   constructor(ctx: ObjectContext, host: WorkersHost, role: Role | undefined) {
     const { settings, env } = host;
-    const definition = (): WorkerDefinition =>
-      definitionFor(settings, role ? [role] : [], settings.worker(env));
-    const queues = namesOf(definition());
+    const definition = (): WorkerDefinition => withSlotsOf(settings, role?.index ?? 0, settings.worker(env));
+    const queues = queuesOf(settings, role ? [role] : [], definition());
     const next = role ? nextRoles(settings, role) : [];
     const pokes = new Pokes(host);
     const askOthers = (): void => {
@@ -42,6 +41,7 @@ export class RoleDrains {
     this.drains = new BrokerDrains(ctx, {
       ...drainOptions(host),
       definition,
+      queues,
       onElsewhere: (queue) => this.#passOn(queue),
       overflow: next.length > 0 ? { askOthers, isFirst: role?.index === 0 } : undefined,
       onLater: role?.index

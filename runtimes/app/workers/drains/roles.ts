@@ -51,17 +51,21 @@ export function nextRoles({ objects }: Layout, { queue = "", index }: Role): Rol
   return next.map((one) => ({ queue, index: one }));
 }
 
-/** Returns the worker with only the queues of these objects, and with their share of the slots. */
-export function definitionFor(
-  layout: Layout,
-  roles: readonly Role[],
+/** Returns the names of the queues that these objects run. */
+export function queuesOf(layout: Layout, roles: readonly Role[], { queues }: WorkerDefinition): string[] {
+  const names = queues.map(({ handler }) => handler.queue.name);
+  return names.filter((name) => roles.some(({ queue }) => queue === firstRole(layout, name).queue));
+}
+
+/** Returns the worker with the slots that each queue has in its object with this index. */
+export function withSlotsOf(
+  { objects }: Layout,
+  index: number,
   definition: WorkerDefinition,
 ): WorkerDefinition {
-  const queues = definition.queues.flatMap(({ handler, options }) => {
-    const { name } = handler.queue;
-    const role = roles.find(({ queue }) => queue === firstRole(layout, name).queue);
-    if (role === undefined) return [];
-    const concurrency = Math.ceil((options.concurrency - role.index) / (layout.objects.get(name) ?? 1));
+  const queues = definition.queues.map(({ handler, options }) => {
+    const count = objects.get(handler.queue.name) ?? 1;
+    const concurrency = index < count ? Math.ceil((options.concurrency - index) / count) : 0;
     return { handler, options: { ...options, concurrency } };
   });
   return { ...definition, queues };
