@@ -494,14 +494,14 @@ describe("a background drain", () => {
     await host.request((jobs) =>
       jobs.enqueueMany(
         tasks,
-        [0, 0, 0, 46, 1].map((body) => ({ body })),
+        [0, 0, 0, 23, 23, 1].map((body) => ({ body })),
       ),
     );
     await host.request(inBackground(70, {}, others));
     await host.pass(47);
     await host.request((jobs) => jobs.drainInBackground());
     await host.pass(HOUR);
-    expect(starts).toEqual([0, 0, 0, 0, 0, 47]);
+    expect(starts).toEqual([0, 0, 0, 0, 0, 23, 47]);
   });
 
   test("is not shortened by a request with less time", async () => {
