@@ -180,7 +180,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     }
     const timeout = new JobTimeoutError(timeoutMs);
     if (call.isTimedOut) {
-      call.clock?.giveUp(timeout);
+      call.clock?.giveUp(timeout, now);
       return this.#runner.giveUp(call, timeout, now);
     }
     for (const index of call.held.keys()) this.#runner.abort(call, index, timeout);

@@ -18,8 +18,8 @@ interface TimedRequest {
 }
 
 export class WaitClock {
-  /** Set once Eddy has stopped waiting for the call or step. Its requests may then be aborted with this. */
-  timeout: Error | undefined;
+  /** Set once Eddy has stopped waiting for the call or step. Its open requests may then be aborted. */
+  givenUp: { readonly at: number; readonly reason: Error } | undefined;
   readonly #inFlight = new Set<TimedRequest>();
   #waitedMs = 0;
 
@@ -35,8 +35,8 @@ export class WaitClock {
     this.#waitedMs = Math.max(this.#waitedMs, (request.sentAt ?? now) - request.dueAt);
   }
 
-  giveUp(timeout: Error): void {
-    this.timeout = timeout;
+  giveUp(reason: Error, at: number): void {
+    this.givenUp = { at, reason };
   }
 
   /** Returns how much is left of a timeout that would have ended at `endsAt`, in milliseconds. */

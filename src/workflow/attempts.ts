@@ -208,7 +208,7 @@ export class Attempts {
       `The step ran longer than its timeout of ${settings.timeoutMs} ms`,
       "TimeoutError",
     );
-    const giveUp = (): void => clock?.giveUp(error);
+    const giveUp = (): void => clock?.giveUp(error, platform.now());
     this.#end(attempt, { error, why: "silent" });
     if (call.hasUndo && this.#interruption === undefined) {
       this.#late.add(attempt);

@@ -170,8 +170,10 @@ export class Connections {
     if (this.#free > 0) return;
     const now = this.#platform.now();
     for (const [{ clock, controller, from }, madeAt] of this.#inFlight) {
-      if (clock?.timeout) controller?.abort(clock.timeout);
-      else if (from?.call.isOver && now >= madeAt + LEFT_BEHIND_MS)
+      // A shared limiter can send one job's request in the context of another, which has ended.
+      const isLeftBehind = from && this.#uses.get(from.queue)?.queue.calls.size === 0;
+      if (clock?.givenUp && madeAt <= clock.givenUp.at) controller?.abort(clock.givenUp.reason);
+      else if (isLeftBehind && now >= madeAt + LEFT_BEHIND_MS)
         controller?.abort(new DOMException("The request has outlived its job", "TimeoutError"));
     }
   }

@@ -118,3 +118,14 @@ test("a rate that is never reached costs a free cron no jobs", async () => {
   const { acked } = await drain(world, { work }, { maxRequests: 50, maxMs: 50_000 });
   expect(acked).toBeGreaterThan(0.9 * 32);
 });
+
+test("long requests are not aborted if a shared client sends them in the context of an earlier job", async () => {
+  const world = new BusyWorld("lasting");
+  let shared = null;
+  const work = (job) => {
+    shared ??= job.fetch;
+    return shared("http://127.0.0.1/model/45000");
+  };
+  const report = await drain(world, { work: [15, work, { concurrency: 5 }] });
+  expect(report).toMatchObject({ jobs: 15, acked: 15 });
+});
