@@ -32,8 +32,10 @@ export interface QueueDiagnosis {
   readonly fix: string;
 }
 
-export interface QueueFacts extends QueueReading, Pick<WorkerDefinition, "runsIn"> {
+export interface QueueFacts extends QueueReading {
   readonly name: string;
+  /** @internal */
+  readonly runsIn?: WorkerDefinition["runsIn"];
   /** The handler's slots in one worker. 0 if the app has no handler, and undefined if the app is unknown. */
   readonly concurrency: number | undefined;
   /** Why the broker refuses the queue's options. */
