@@ -37,7 +37,11 @@ describe.each(sampleOf("nats").map(([commit]) => commit))("%s", (commit) => {
     const configs = async () => (await nats.streams()).map(({ config }) => config);
     const before = await configs();
     const { subjects } = before.find(({ name }) => name === "EDDY_JOBS_orders");
-    subjects.push("eddy.jobs.orders.later.*.*.*.>", "eddy.jobs.orders.keys.*.line");
+    // The streams of 0.7.0 must not change at all.
+    if (commit !== "99d39dbd") {
+      subjects.push("eddy.jobs.orders.later.*.*.*.>", "eddy.jobs.orders.keys.*.line");
+      before.push(expect.objectContaining({ name: "EDDY_STATE_orders" }));
+    }
 
     const charged: string[] = [];
     const others: string[] = [];
@@ -72,7 +76,7 @@ describe.each(sampleOf("nats").map(([commit]) => commit))("%s", (commit) => {
 
     expect(charged).toEqual(["ready", "delayed", "retried"]);
     expect(["child", "member", "last"].map(count)).toEqual([3, 3, 3]);
-    expect(await configs()).toEqual([...before, expect.objectContaining({ name: "EDDY_STATE_orders" })]);
+    expect(await configs()).toEqual(before);
   });
 
   test("its workers take turns with today's at plain jobs that fail", async () => {
