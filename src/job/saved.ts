@@ -215,7 +215,7 @@ export function isFinal({ error, next }: StepRecord): boolean {
   return error === undefined || next !== undefined;
 }
 
-/** A job can run after its expiry only if it has saved one of these: `run`, or one that `outlivesExpiry` reads. */
+/** The saved fields that can let an expired job run: `run`, and those that `outlivesExpiry` reads. */
 export const FIELDS_PAST_EXPIRY: readonly (keyof Saved)[] = [
   "run",
   "wasDead",

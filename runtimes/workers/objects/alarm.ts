@@ -30,7 +30,7 @@ export class ObjectAlarm {
    * know.
    */
   #at: number | null | undefined;
-  /** When the last alarm's event ended, in Unix milliseconds. `Infinity` during it, since the next must wait. */
+  /** When the last alarm's event ended, in Unix milliseconds. `Infinity` while it lasts. */
   #handledAt = 0;
   #overdueMs: number = OVERDUE_MS.first;
   #cancelWatch: CancelTimer | undefined;

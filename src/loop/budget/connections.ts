@@ -245,7 +245,7 @@ export class Connections {
   }
 }
 
-/** Among equals, a queue with a rate goes first. Its delayed requests would leave in a burst with later ones. */
+/** Among equals, a queue with a rate goes first, or its requests would leave in a burst. */
 function rankOf({ use }: Waiter): number {
   return 2 * (use?.open ?? 0) - (use?.hasRate ? 1 : 0);
 }

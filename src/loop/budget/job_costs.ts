@@ -77,7 +77,7 @@ export class JobCosts {
     return this.#average === undefined ? undefined : this.#average + this.hiddenPerJob;
   }
 
-  /** Returns the time of a usual job in this drain, in milliseconds. A lone extreme one distorts the average. */
+  /** Returns the time of a usual job in this drain, in milliseconds, leaving out a lone extreme one. */
   usualMs(queue: QueueState): number | undefined {
     const { ownAverageMs } = queue.claimSize;
     const costliest = this.#costliest(queue, "ms");

@@ -1,5 +1,5 @@
 /**
- * The doctor's checks of `EDDY_DRAINS`. Their job runs in an object and a queue of its own, so that no other notices.
+ * The doctor's checks of `EDDY_DRAINS`. Their job has an object and a queue of its own.
  *
  * @module
  */
