@@ -1,5 +1,5 @@
 /**
- * `npm run features`: writes the last table of `docs/brokers.md` from what each adapter can do.
+ * `npm run features`: writes the last table of `docs/reference/brokers.md` from what each adapter can do.
  *
  * @module
  */
@@ -18,7 +18,7 @@ import type { Broker, BrokerQueue, Capability } from "../src/broker.ts";
 import { defaultSettings } from "../src/define/queue.ts";
 import { supports } from "../src/port/capabilities.ts";
 
-export const FEATURES_PAGE = new URL("../docs/brokers.md", import.meta.url);
+export const FEATURES_PAGE = new URL("../docs/reference/brokers.md", import.meta.url);
 const MARK = "<!-- `npm run features` generates the rest. -->";
 
 function unused(): never {
@@ -51,8 +51,8 @@ function has(...methods: readonly (keyof BrokerQueue)[]): Supports {
 }
 
 const FEATURES: Readonly<Record<string, Supports>> = {
-  "[Delays](jobs-and-handlers.md)": can("delay"),
-  "[Priorities](jobs-and-handlers.md)": can("priority"),
+  "[Delays](handlers.md)": can("delay"),
+  "[Priorities](handlers.md)": can("priority"),
   "[Ids that keep out duplicates](limits.md#ids)": can("dedupe"),
   "[Ids that last until the job ends, with any window](limits.md#ids)": can("lastingIds"),
   // A broker that can track a job for `unique` can do so for its id.
@@ -61,32 +61,28 @@ const FEATURES: Readonly<Record<string, Supports>> = {
   "[Schedules](schedules.md)": has("writeRecords"),
   "[A rate over all workers, timed pauses](limits.md)": can("rate"),
   "[A limit of running jobs over all workers](limits.md)": can("limits"),
-  "[Keys, fair turns, strict order](limits.md#fair-turns)": can("keys"),
+  "[Keys, fair turns, strict order](../guide/customers.md#give-customers-fair-turns)": can("keys"),
   "[Rates per key, a limit for one key](limits.md#limit-one-key)": has("limitKey"),
-  "[Workflows](workflows.md)": can("commit"),
-  "[`onFailure`](jobs-and-handlers.md#alerts-for-failed-jobs)": can("commit"),
-  "[Progress, notes](single-jobs.md)": can("save"),
-  "[Free retries](jobs-and-handlers.md#retries)": can("save"),
-  "[Follow-up jobs, groups](jobs-and-handlers.md#enqueue-the-next-job)": can(
-    "followUps",
-    "otherQueues",
-    "save",
-  ),
-  "[Results](single-jobs.md#keep-results)": can("keepDone"),
-  "[Find, cancel or run one job](single-jobs.md)": has("find", "cancel", "runNow"),
+  "[Workflows](../guide/workflows.md)": can("commit"),
+  "[`onFailure`](handlers.md#alerts-for-failed-jobs)": can("commit"),
+  "[Progress, notes](managing-jobs.md)": can("save"),
+  "[Free retries](handlers.md#retries)": can("save"),
+  "[Follow-up jobs, groups](handlers.md#enqueue-the-next-job)": can("followUps", "otherQueues", "save"),
+  "[Results](managing-jobs.md#keep-results)": can("keepDone"),
+  "[Find, cancel or run one job](managing-jobs.md)": has("find", "cancel", "runNow"),
   "Count jobs": can("sizes"),
   "[History of all workers](monitoring.md#history)": can("history"),
   "List and redrive dead letters": has("peek", "redrive"),
   "Clear ready jobs and dead letters": has("clear"),
   "Pause and resume": has("pause", "resume"),
   "List queues": (broker) => broker.queues !== undefined,
-  "[Move jobs to another broker](moving.md#from-one-broker-to-another)": has("moveOut", "moveIn"),
+  "[Move jobs to another broker](../recipes/moving.md#from-one-broker-to-another)": has("moveOut", "moveIn"),
 };
 
 /** Returns the text that the page should have. */
 export function featuresPage(): string {
   const [written, generated] = readFileSync(FEATURES_PAGE, "utf8").split(MARK);
-  if (generated === undefined) throw new Error(`docs/brokers.md lacks the line ${MARK}`);
+  if (generated === undefined) throw new Error(`docs/reference/brokers.md lacks the line ${MARK}`);
   return `${written}${MARK}\n\n${featureTable()}\n`;
 }
 

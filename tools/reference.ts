@@ -1,5 +1,5 @@
 /**
- * `npm run reference`: writes the last sections of `docs/command-line.md` and `docs/http-api.md`, from the
+ * `npm run reference`: writes the last sections of `docs/reference/command-line.md` and `docs/reference/http-api.md`, from the
  * definitions of the commands and from `tools/openapi`.
  *
  * @module
@@ -29,9 +29,9 @@ export async function referencePages(): Promise<Map<URL, string>> {
 }
 
 function filled(name: string, sections: readonly string[]): [URL, string] {
-  const file = new URL(`../docs/${name}`, import.meta.url);
+  const file = new URL(`../docs/reference/${name}`, import.meta.url);
   const [written, generated] = readFileSync(file, "utf8").split(MARK);
-  if (generated === undefined) throw new Error(`docs/${name} lacks the line ${MARK}`);
+  if (generated === undefined) throw new Error(`docs/reference/${name} lacks the line ${MARK}`);
   return [file, `${written}${[MARK, ...sections].join("\n\n")}\n`];
 }
 

@@ -7,7 +7,7 @@
  *   message, and it would count a returned one as an attempt.
  * - `delays.ts` describes the queues in which delayed jobs wait.
  *
- * `docs/brokers/rabbitmq.md` says what RabbitMQ cannot promise.
+ * `docs/reference/brokers/rabbitmq.md` says what RabbitMQ cannot promise.
  *
  * @module
  */

@@ -5,7 +5,7 @@
  */
 
 export interface Figure {
-  /** As in the tables of docs/costs.md. */
+  /** As in the tables of docs/reference/costs.md. */
   readonly name: string;
   readonly value: number;
   /** The most that it should be. */

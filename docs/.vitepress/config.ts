@@ -51,6 +51,7 @@ export default defineConfig({
   lang: "en",
   head: [["link", { rel: "icon", href: "/icon.svg" }]],
   cleanUrls: true,
+  srcExclude: Object.keys(JSON.parse(readFileSync(join(DOCS, "../tools/moved_pages.json"), "utf8"))),
   rewrites: { "README.md": "index.md" },
   markdown: {
     languageAlias: { conf: "nginx", redis: "shell" },
@@ -70,7 +71,7 @@ export default defineConfig({
   themeConfig: {
     logo: "/icon.svg",
     nav: [
-      { text: "Getting started", link: "/getting-started" },
+      { text: "Guide", link: "/guide/start" },
       { text: "API reference", link: "/api/eddy" },
     ],
     sidebar: groups.map(({ text, items }, index) => ({
@@ -81,7 +82,7 @@ export default defineConfig({
     outline: "deep",
     search: {
       provider: "local",
-      // Guides come before the API reference.
+      // The manual comes before the API reference.
       options: {
         miniSearch: {
           searchOptions: { boostDocument: (page: string) => (page.startsWith("/api/") ? 0.2 : 1) },

@@ -1,5 +1,5 @@
 /**
- * A run as its workflow sees it. `docs/workflows.md` has the rules.
+ * A run as its workflow sees it. `docs/guide/workflows.md` has the rules.
  *
  * @module
  */

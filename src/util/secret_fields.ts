@@ -1,5 +1,5 @@
 /**
- * The fields in which libraries keep credentials. `docs/workflows.md` lists them.
+ * The fields in which libraries keep credentials. `docs/reference/values.md` lists them.
  *
  * @module
  */

@@ -32,7 +32,7 @@ const POSTGRES_URL = "postgres://localhost/app";
 const RABBITMQ_URL = "amqp://localhost";
 const WITH_SERVER = [NATS_URL, POSTGRES_URL, RABBITMQ_URL];
 const HTTP_PORT = "8787";
-const POSTGRES_PAGES = ["docs/brokers/postgres.md", "docs/recipes/database.md"];
+const POSTGRES_PAGES = ["docs/reference/brokers/postgres.md", "docs/recipes/database.md"];
 
 /** The pages, without the blocks that need a framework. The release tests type-check and run those. */
 const pages = allPages.map((page) => ({
@@ -40,7 +40,7 @@ const pages = allPages.map((page) => ({
   blocks: page.blocks.filter(
     ({ section }) =>
       !(page.path === FRAMEWORKS_PAGE && RELEASE_FRAMEWORKS.includes(section)) &&
-      !(page.path === "docs/guides/cloudflare-frameworks.md" && section !== ""),
+      !(page.path === "docs/recipes/cloudflare-frameworks.md" && section !== ""),
   ),
 }));
 
@@ -72,7 +72,7 @@ afterAll(async () => {
 const folderOf = ({ path }: Page) => join(scratch, path.replace(/\.md$/, "").replaceAll("/", "-"));
 const fileOf = ({ file }: CodeBlock, index: number) => file ?? `program_${index}.ts`;
 /** The page whose commands begin beside a clone, and create a project there. */
-const GETTING_STARTED = "docs/getting-started.md";
+const GETTING_STARTED = "docs/guide/start.md";
 
 /** Starts a command as on a machine with current versions of Node, Bun and Deno. */
 function start(cwd: string, command: string[]) {
@@ -205,10 +205,10 @@ describe("programs print what the page says", () => {
     );
   });
 
-  test("docs/brokers/durable-objects.md, in a Worker", async () => {
+  test("docs/reference/brokers/durable-objects.md, in a Worker", async () => {
     const printed = Promise.withResolvers<void>();
     const workerd = await Workerd.start({
-      entry: join(folderOf(pageAt("docs/brokers/durable-objects.md")), "shop.ts"),
+      entry: join(folderOf(pageAt("docs/reference/brokers/durable-objects.md")), "shop.ts"),
       objects: { SHOP: "Shop" },
       output: (text) => text.includes("Receipt for tea") && printed.resolve(),
     });
@@ -220,8 +220,8 @@ describe("programs print what the page says", () => {
     }
   });
 
-  test("docs/brokers/rabbitmq.md, with a server", async () => {
-    const page = pageAt("docs/brokers/rabbitmq.md");
+  test("docs/reference/brokers/rabbitmq.md, with a server", async () => {
+    const page = pageAt("docs/reference/brokers/rabbitmq.md");
     const { body = "", output } = page.blocks.find((block) => block.output !== undefined) ?? {};
     const server = await startRabbitMq();
     try {
@@ -233,8 +233,8 @@ describe("programs print what the page says", () => {
     // The server starts slowly on a busy machine.
   }, 600_000);
 
-  test("docs/brokers/nats.md, with a stream of orders", async () => {
-    const page = pageAt("docs/brokers/nats.md");
+  test("docs/reference/brokers/nats.md, with a stream of orders", async () => {
+    const page = pageAt("docs/reference/brokers/nats.md");
     const { body = "", output } = page.blocks.find((block) => block.body.includes(NATS_URL)) ?? {};
     const server = await startNats();
     const operator = await Operator.connect(server.url);
@@ -258,7 +258,7 @@ describe("the other samples run", () => {
     for (const [index, block] of page.blocks.entries()) {
       const { language, body, output } = block;
       // The tests in tests/package/bundlers run these with Deno and Next.js.
-      const needsHost = page.path.startsWith("docs/guides/") && /\bDeno\.|"@\//.test(body);
+      const needsHost = page.path.startsWith("docs/recipes/") && /\bDeno\.|"@\//.test(body);
       const hasOwnTest =
         WITH_SERVER.some((url) => body.includes(url)) ||
         page.blocks.some((one) => one.language === "sh" && one.body.includes(`node ${block.file}`));

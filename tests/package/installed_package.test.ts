@@ -251,7 +251,7 @@ for (const [template, commands] of Object.entries(COMMANDS)) {
     await prints("Hello, Ada!", first.replace(/\w+ install && /, ""), projects);
     if (template !== "workers") return;
     // The page's files replace those of the template.
-    for (const { file, body } of pageAt("docs/cloudflare-workers.md").blocks)
+    for (const { file, body } of pageAt("docs/reference/cloudflare-workers.md").blocks)
       if (file !== undefined) await writeFile(join(project, file), body);
     for (const command of commands) await succeeds(command, project);
     await prints("Hello, Ada!", "npm run hello", project);
@@ -274,8 +274,8 @@ test("workers-chat", async () => {
   await prints("degrees", `npm run dev -- --port ${port} & ${requests.join(" && ")} || kill 0`, project);
 }, 300_000);
 
-test("docs/cloudflare-workers.md has the settings of the template", async () => {
-  const { blocks } = pageAt("docs/cloudflare-workers.md");
+test("docs/reference/cloudflare-workers.md has the settings of the template", async () => {
+  const { blocks } = pageAt("docs/reference/cloudflare-workers.md");
   const settings = blocks.find(({ language }) => language === "json")?.body ?? "";
   const own = await readFile(join(ROOT, "templates/workers/wrangler.jsonc"), "utf8");
   expect(JSON.parse(settings)).toEqual(JSON.parse(own));

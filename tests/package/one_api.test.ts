@@ -6,7 +6,7 @@ import { join } from "node:path";
 const ROOT = join(import.meta.dir, "../..");
 const OLDER =
   /\b(defineWorker|startWorker|testWorker|createWorkersHandler|createCronHandler|consumerObject|new Producer|new Schedules)\b|createJobs\(\{\s*worker\b/;
-const EXEMPT = ["docs/upgrading.md"];
+const EXEMPT = ["docs/reference/upgrading.md"];
 
 test("no page, template or example uses a deprecated form", () => {
   const patterns = [

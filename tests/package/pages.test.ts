@@ -25,7 +25,7 @@ test("code blocks are in known languages", () => {
 
 test("only other products' code is in js blocks", () => {
   const withJs = pages.filter(({ blocks }) => blocks.some(({ language }) => language === "js"));
-  expect(withJs.map(({ path }) => path)).toEqual(["docs/moving-workflows.md"]);
+  expect(withJs.map(({ path }) => path)).toEqual(["docs/recipes/moving-workflows.md"]);
   for (const { language, body } of withJs.flatMap(({ blocks }) => blocks))
     if (language === "js") expect(body).not.toMatch(/eddy|\bjobs\./);
 });
@@ -112,11 +112,13 @@ test("source files that are named exist", async () => {
   expect(missing).toEqual([]);
 });
 
-test("only docs/upgrading.md has programs with job.step and its waits", () => {
+test("only docs/reference/upgrading.md has programs with job.step and its waits", () => {
   const teaching = pages.filter(({ blocks }) =>
     blocks.some(
       ({ language, body }) => language === "ts" && /\bjob\.(step|sleep|waitFor|invoke)\b/.test(body),
     ),
   );
-  expect(teaching.map(({ path }) => path).filter((path) => path !== "docs/upgrading.md")).toEqual([]);
+  expect(teaching.map(({ path }) => path).filter((path) => path !== "docs/reference/upgrading.md")).toEqual(
+    [],
+  );
 });

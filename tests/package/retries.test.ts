@@ -70,7 +70,7 @@ test("the table of retries follows from the backoff code", () => {
     [`\`${FOR_A_DAY}\``]: spanOfHandler(FOR_A_DAY),
     "the defaults of a workflow's step": spanOfStep(),
   };
-  const text = pageAt("docs/jobs-and-handlers.md").text.replace(/ +/g, " ");
+  const text = pageAt("docs/reference/handlers.md").text.replace(/ +/g, " ");
   const table = text.split("| options | at least | usually | at most |\n")[1].split("\n\n")[0];
   expect(table.split("\n").slice(1)).toEqual(
     Object.entries(spans).map(

@@ -11,7 +11,7 @@ import { startRedis } from "../support/redis_server.ts";
 const scratch = scratchJobs();
 
 const firstSample = (store: string, language: string) =>
-  pageAt(`docs/brokers/${store}.md`)
+  pageAt(`docs/reference/brokers/${store}.md`)
     .blocks.find((block) => block.language === language)!
     .body.trim();
 

@@ -1,5 +1,5 @@
 // needs: redis, nats
-/** The app of docs/getting-started.md runs on both brokers, with the page's files and commands. */
+/** The app of docs/guide/start.md runs on both brokers, with the page's files and commands. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ import { RunningCommand, scratch } from "../surfaces/cli/process.ts";
 setDefaultTimeout(300_000);
 
 const ROOT = join(import.meta.dir, "../..");
-const { blocks, text } = pageAt("docs/getting-started.md");
+const { blocks, text } = pageAt("docs/guide/start.md");
 const blockWith = (words: string) => blocks.find(({ body }) => body.includes(words))!.body;
 const linesWith = (words: string) => blockWith(words).trim().split("\n");
 const inline = (start: string) => new RegExp(`\`(${start}[^\`]*)\``).exec(text)![1];

@@ -9,7 +9,7 @@ import { pageAt } from "./pages.ts";
 const OPERATIONS = ["publish", "subscribe"] as const;
 
 /** The lists: of a queue, of a source, and of a queue's state. */
-export const WHOLE_BLOCKS: readonly string[] = pageAt("docs/brokers/nats.md")
+export const WHOLE_BLOCKS: readonly string[] = pageAt("docs/reference/brokers/nats.md")
   .blocks.map(({ body }) => body.trim())
   .filter((body) => body.startsWith("permissions {"));
 

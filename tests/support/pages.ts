@@ -1,6 +1,7 @@
 /** The pages that people read: README.md and those in `docs`, with their code blocks. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import moved from "../../tools/moved_pages.json";
 
 const ROOT = join(import.meta.dir, "../..");
 
@@ -26,6 +27,7 @@ export const pages: readonly Page[] = [
   "README.md",
   ...readdirSync(join(ROOT, "docs"), { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".md") && !/^(node_modules|\.vitepress|api)\//.test(path))
+    .filter((path) => !(path in moved))
     .map((path) => join("docs", path))
     .sort(),
 ].map((path) => {
@@ -33,7 +35,7 @@ export const pages: readonly Page[] = [
   return { path, text, blocks: blocksOf(text) };
 });
 
-export const FRAMEWORKS_PAGE = "docs/guides/frameworks.md";
+export const FRAMEWORKS_PAGE = "docs/recipes/frameworks.md";
 /** The sections of that page whose frameworks only tests/package/bundlers/frameworks.test.ts installs. */
 export const RELEASE_FRAMEWORKS: readonly string[] = ["Express", "NestJS", "SvelteKit", "Nuxt"];
 

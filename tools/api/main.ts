@@ -32,7 +32,7 @@ const SUPERSEDED: ReadonlySet<string> = new Set([
   "[eddy/http] IngestOptions.producer: Producer",
   // It is `StepResult<T>`, which is `T` wherever that was true.
   "[eddy] Job.step().then: <T>",
-  // See `docs/upgrading.md`.
+  // See `docs/reference/upgrading.md`.
   "[eddy] EddyEvent{finished}.error: string",
   "[eddy/adapters/sqlite] SqlDriver.makeRoom(): boolean",
 ]);

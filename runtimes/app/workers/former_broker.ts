@@ -11,7 +11,7 @@ import { env, type WorkersHost } from "./host.ts";
 
 const SKIP_REASON =
   "Skipped an occurrence: the schedule is in a Durable Object, but this Worker now has another broker. " +
-  "Set it again with jobs.schedules.set. docs/moving.md says how to remove this copy";
+  "Set it again with jobs.schedules.set. docs/recipes/moving.md says how to remove this copy";
 
 /**
  * Returns the worker for an object that only these hosts could still use. If none does, the object removes

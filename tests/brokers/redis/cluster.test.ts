@@ -96,7 +96,9 @@ test("a source needs the prefix as its tag", async () => {
 });
 
 test("the documented user may use a cluster", async () => {
-  const { body } = pageAt("docs/brokers/redis.md").blocks.find(({ body }) => body.startsWith("ACL"))!;
+  const { body } = pageAt("docs/reference/brokers/redis.md").blocks.find(({ body }) =>
+    body.startsWith("ACL"),
+  )!;
   const rights = `${body.trim().replaceAll("eddy:*", "{eddy}:*")} +cluster|slots`;
   for (const server of cluster.servers) await send(server, rights);
   const broker = connect("eddy", { url: cluster.url.replace(`:${NODE_PASSWORD}`, "eddy:secret") });

@@ -114,7 +114,8 @@ test("ids work without permission for MSET", async () => {
 });
 
 test("a user with the permissions in the documentation can work", async () => {
-  const rules = /^ACL SETUSER eddy on >secret (.+)$/m.exec(pageAt("docs/brokers/redis.md").text)?.[1] ?? "";
+  const rules =
+    /^ACL SETUSER eddy on >secret (.+)$/m.exec(pageAt("docs/reference/brokers/redis.md").text)?.[1] ?? "";
   await grant(...rules.split(" "));
   const queue = queueOf("documented");
   await queue.open();

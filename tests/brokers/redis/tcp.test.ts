@@ -86,7 +86,9 @@ test.each(["HTTP", "TCP"])("a producer over %s shares a queue with a worker over
 });
 
 test("the documented user passes the doctor, in its own database and with any password", async () => {
-  const rights = pageAt("docs/brokers/redis.md").blocks.find(({ body }) => body.startsWith("ACL"))!.body;
+  const rights = pageAt("docs/reference/brokers/redis.md").blocks.find(({ body }) =>
+    body.startsWith("ACL"),
+  )!.body;
   await send(rights.trim().replace(">secret", ">hush@/#%:ü"));
   const url = urlOf(server, `eddy:${encodeURIComponent("hush@/#%:ü")}@`, "/5");
   const { code, out, findings } = await runDoctor(["--broker", url], {});

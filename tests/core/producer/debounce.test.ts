@@ -1,4 +1,4 @@
-/** The recipe for debouncing in docs/limits.md: a retry must not save old text over new text. */
+/** The recipe for debouncing in docs/reference/limits.md: a retry must not save old text over new text. */
 import { expect, test } from "bun:test";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";

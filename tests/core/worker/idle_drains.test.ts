@@ -73,7 +73,7 @@ test("on Postgres, the manual has the statements of ten queues", async () => {
       jobs.enqueue(queues[3]!, null).then(() => jobs.drain()),
     ),
   }));
-  const page = pageAt("docs/costs.md").text.replace(/ +/g, " ");
+  const page = pageAt("docs/reference/costs.md").text.replace(/ +/g, " ");
   for (const [what, count] of Object.entries(counts)) expect(page).toContain(`| ${what} | ${count} |`);
 });
 

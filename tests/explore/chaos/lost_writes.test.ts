@@ -108,7 +108,7 @@ test("every run that the broker still has ends, and all work that it knows of is
       if (booked.size - refunded.size === (fate === "ships" ? 1 : 0)) continue;
       const call = run.calls?.find(({ name }) => name === step);
       const own = call?.child ? (await jobs.find(labels, call.child.id))?.run?.calls?.[0] : call;
-      // The broker has lost each start of the step that led to an attempt. `docs/runs.md` states this limit.
+      // The broker has lost each start of the step that led to an attempt. `docs/reference/runs.md` states this limit.
       const isUnknown = !own?.history?.some(({ at }) => at <= begunAt.get(`${id} ${step}`)!);
       if (run.notUndone?.some((one) => one.step === step)) counts.named += 1;
       else if (fate === "hasty" && booked.size > 0 && isUnknown) counts.cancelledBeforeRepeat += 1;

@@ -27,7 +27,7 @@ async function runScript(command: string) {
   return { output, files: readdirSync(scratch.folder).filter((name) => name.endsWith(".sqlite")) };
 }
 
-const tutorial = pageAt("docs/getting-started.md").text;
+const tutorial = pageAt("docs/reference/installing.md").text;
 test.each(["node", "bun", "deno"])("the tutorial's command for %s loads .env", async (runtime) => {
   const [command] = new RegExp(`^${runtime} .*signup.ts$`, "m").exec(tutorial)!;
   expect(await runScript(command)).toEqual({

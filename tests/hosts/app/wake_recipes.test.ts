@@ -1,4 +1,4 @@
-/** Runs the recipes of docs/guides/wake.md with the real SDKs, against local models of their services. */
+/** Runs the recipes of docs/recipes/wake.md with the real SDKs, against local models of their services. */
 import { afterAll, afterEach, expect, spyOn, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -25,7 +25,7 @@ const fetches = spyOn(globalThis, "fetch").mockImplementation((async (input, ini
 afterAll(() => fetches.mockRestore());
 
 async function load(file: string, ...changes: [string, string][]) {
-  let code = pageAt("docs/guides/wake.md").blocks.find((block) => block.file === file)?.body ?? "";
+  let code = pageAt("docs/recipes/wake.md").blocks.find((block) => block.file === file)?.body ?? "";
   for (const [from, to] of changes) {
     expect(code).toContain(from);
     code = code.replace(from, to);

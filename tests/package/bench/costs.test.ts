@@ -57,7 +57,10 @@ const UNSTATED: Readonly<Record<string, number>> = {
 /** Returns the counts in the page's table of this unit, by name. */
 function statedIn(unit: string): Map<string, number> {
   const table =
-    pageAt("docs/costs.md").text.replace(/ +/g, " ").split(`| what | ${unit} |`)[1]?.split("\n\n")[0] ?? "";
+    pageAt("docs/reference/costs.md")
+      .text.replace(/ +/g, " ")
+      .split(`| what | ${unit} |`)[1]
+      ?.split("\n\n")[0] ?? "";
   const rows = [...table.matchAll(/^\| (.+?) \| ([\d.]+) /gm)];
   return new Map(rows.map(([, name = "", value]) => [name, Number(value)]));
 }

@@ -118,7 +118,7 @@ describe.each(Object.entries(FRAMEWORKS))("%s", (name, framework) => {
   const project = new Project();
   const sections = ["", name];
   const blocksIn = (language: string) =>
-    pageAt(`docs/guides/${GUIDE}.md`)
+    pageAt(`docs/recipes/${GUIDE}.md`)
       .blocks.filter((block) => block.language === language && sections.includes(block.section))
       .map(({ body }) => body);
   const [build = "", deploy = ""] = blocksIn("console").join("").split("\n");

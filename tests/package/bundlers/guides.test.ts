@@ -75,7 +75,9 @@ async function expectWorkerRuns(options: Partial<WorkerdOptions>) {
 
 describe("without the optional packages", () => {
   test("Hono 5 accepts the types of the guide, and of createApp", async () => {
-    const mounted = pageAt("docs/http-api.md").blocks.find(({ body }) => body.includes("app.route("));
+    const mounted = pageAt("docs/reference/http-api.md").blocks.find(({ body }) =>
+      body.includes("app.route("),
+    );
     await project.write({ "mounted.ts": mounted?.body ?? "" });
     const flags = "--noEmit --strict --skipLibCheck --module nodenext --allowImportingTsExtensions";
     expect(await project.run(`tsc ${flags} index.ts mounted.ts; bun mounted.ts`)).toBe("201\n");
@@ -123,7 +125,7 @@ describe("with the optional packages", () => {
 
   test("Supabase", async () => {
     await using outside = await scratch();
-    const [install, imports] = pageAt("docs/guides/supabase.md").blocks;
+    const [install, imports] = pageAt("docs/recipes/supabase.md").blocks;
     await project.writeGuide("supabase");
     await project.write({
       "supabase/functions/jobs/deno.json": imports?.body ?? "",

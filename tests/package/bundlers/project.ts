@@ -63,7 +63,7 @@ export class Project {
 
   /** Writes the files of a guide, or only of some of its sections. */
   async writeGuide(name: string, sections?: readonly string[]) {
-    for (const { file, body, section } of pageAt(`docs/guides/${name}.md`).blocks)
+    for (const { file, body, section } of pageAt(`docs/recipes/${name}.md`).blocks)
       if (file && (sections?.includes(section) ?? true)) await this.write({ [file]: body });
   }
 

@@ -20,7 +20,7 @@ const env = cleanEnv({
   DO_NOT_TRACK: "1",
 });
 
-const page = await Bun.file(`${ROOT}/docs/getting-started.md`).text();
+const page = await Bun.file(`${ROOT}/docs/reference/installing.md`).text();
 const commands = page.match(/(?<=\| `)\w+ (?:install|add) [^`]+/g) ?? [];
 const repository = await scratch();
 let gitUrl: string;

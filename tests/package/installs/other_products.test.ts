@@ -1,5 +1,5 @@
 // needs: registry
-/** Runs the other products' samples in docs/moving-workflows.md with their makers' packages, without their services. */
+/** Runs the other products' samples in docs/recipes/moving-workflows.md with their makers' packages, without their services. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { pageAt } from "../../support/pages.ts";
@@ -12,7 +12,7 @@ setDefaultTimeout(300_000);
 /** Trigger.dev's test helper imports `ai`. */
 const SDKS = "inngest@4.24.0 @inngest/test@1.0.0 @trigger.dev/sdk@4.8.3 @trigger.dev/core@4.8.3 ai@7.0.187";
 
-const { blocks } = pageAt("docs/moving-workflows.md");
+const { blocks } = pageAt("docs/recipes/moving-workflows.md");
 const samples = blocks.filter(({ language }) => language === "js").map(({ body }) => body);
 const [inngest, trigger, cloudflare] = samples as [string, string, string];
 const shop = new Bun.Transpiler({ loader: "ts" }).transformSync(blocks[0]!.body);

@@ -46,8 +46,8 @@ test.each(["postgres@3.4.7", "ws@8.18.0", "@upstash/redis@1.34.0", "@hono/node-s
   },
 );
 
-test("docs/getting-started.md names the oldest versions", async () => {
-  const page = await Bun.file(`${ROOT}/docs/getting-started.md`).text();
+test("docs/reference/installing.md names the oldest versions", async () => {
+  const page = await Bun.file(`${ROOT}/docs/reference/installing.md`).text();
   const rows = [...page.matchAll(/^\| `(\S+)` .*\| ([\d.]+) +\|$/gm)];
   expect(rows.map(([, name, version]) => `${name}@${version}`).sort()).toEqual(OLDEST[0]!.toSorted());
 });

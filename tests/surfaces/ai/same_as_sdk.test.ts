@@ -1,6 +1,6 @@
 /**
  * Generated conversations run through the plain SDK and through Eddy, with the providers' real packages.
- * Each exception in this file is a difference that `docs/chat.md` lists.
+ * Each exception in this file is a difference that `docs/reference/chat.md` lists.
  */
 import { afterAll, afterEach, expect, test } from "bun:test";
 import { anthropic } from "@ai-sdk/anthropic";

@@ -4,7 +4,6 @@ import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import jsr from "../../../deno.json" with { type: "json" };
 import manifest from "../../../package.json" with { type: "json" };
-import { pageAt } from "../../support/pages.ts";
 import { RunningCommand, scratch } from "./process.ts";
 
 setDefaultTimeout(180_000);
@@ -145,9 +144,4 @@ test("npm ci leaves a user's .dev.vars alone, and writes none into a dependency"
     await Bun.$`${process.execPath} ${ROOT}/tools/dev_vars.js`.cwd(cwd);
   expect(await Bun.file(folder.file(".dev.vars")).text()).toBe("MINE=1\n");
   expect(await Bun.file(folder.file("node_modules/eddy/.dev.vars")).exists()).toBe(false);
-});
-
-test("the manual shows the example as it is", async () => {
-  const shown = pageAt("docs/edge.md").blocks.find(({ file }) => file === "worker.ts");
-  expect(shown?.body).toBe(`// worker.ts\n${await Bun.file(join(ROOT, "examples/worker.ts")).text()}`);
 });

@@ -87,7 +87,7 @@ test.each([true, false])("the command warns only if both brokers ran a schedule:
   const move = async () => (await eddy(["move", "--from", `sqlite:${a}`, "--to", `sqlite:${b}`])).err;
   const both = async () => [...(await from.drains(2, MINUTE, own)), ...(await to.drains(2, MINUTE, own))];
   await from.drain(own);
-  // The first step of docs/moving.md.
+  // The first step of docs/recipes/moving.md.
   if (!isLate) expect(await move()).toBe("");
   await to.drain(own);
   expect(await both()).toHaveLength(isLate ? 4 : 2);

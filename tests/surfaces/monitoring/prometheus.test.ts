@@ -123,7 +123,7 @@ describe("next to a worker", () => {
   });
 
   test("every metric in the documentation exists", async () => {
-    const { text } = pageAt("docs/monitoring.md");
+    const { text } = pageAt("docs/reference/monitoring.md");
     const names = new Set([...text.matchAll(/`(eddy_\w+)/g)].map(([, name]) => name as string));
     expect(names.size).toBeGreaterThan(10);
     for (const name of names) await expectNumbers(`{__name__=~"${name}(_count)?"}`);
