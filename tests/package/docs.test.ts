@@ -24,6 +24,7 @@ import {
 import { startPostgres } from "../support/postgres_server.ts";
 import { startRabbitMq } from "../support/rabbitmq_server.ts";
 import { Workerd } from "../support/workerd.ts";
+import { FILE_LINE, filesAfter, GUIDE } from "./guide/files.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 /** The addresses in examples. Tests use free ports. */
@@ -34,11 +35,15 @@ const WITH_SERVER = [NATS_URL, POSTGRES_URL, RABBITMQ_URL];
 const HTTP_PORT = "8787";
 const POSTGRES_PAGES = ["docs/reference/brokers/postgres.md", "docs/recipes/database.md"];
 
-/** The pages, without the blocks that need a framework. The release tests type-check and run those. */
+/**
+ * The pages, without the blocks that need a framework, which the release tests type-check and run.
+ * The guide's files are left out too, because they span several blocks and pages.
+ */
 const pages = allPages.map((page) => ({
   ...page,
   blocks: page.blocks.filter(
-    ({ section }) =>
+    ({ section, body }) =>
+      !(GUIDE.includes(page) && FILE_LINE.test(body)) &&
       !(page.path === FRAMEWORKS_PAGE && RELEASE_FRAMEWORKS.includes(section)) &&
       !(page.path === "docs/recipes/cloudflare-frameworks.md" && section !== ""),
   ),
@@ -64,6 +69,7 @@ beforeAll(async () => {
     await Bun.write(join(folder, "package.json"), '{ "private": true, "type": "module" }');
     await symlink(modules, join(folder, "node_modules"));
   }
+  for (const page of GUIDE) await writeGuideFiles(page, folderOf(page));
 });
 afterAll(async () => {
   await rm(scratch, { recursive: true });
@@ -71,8 +77,11 @@ afterAll(async () => {
 
 const folderOf = ({ path }: Page) => join(scratch, path.replace(/\.md$/, "").replaceAll("/", "-"));
 const fileOf = ({ file }: CodeBlock, index: number) => file ?? `program_${index}.ts`;
-/** The page whose commands begin beside a clone, and create a project there. */
-const GETTING_STARTED = "docs/guide/start.md";
+
+async function writeGuideFiles(page: Page, folder: string): Promise<void> {
+  for (const [name, text] of Object.entries(filesAfter(page)))
+    if (name.endsWith(".ts")) await Bun.write(join(folder, name), text);
+}
 
 /** Starts a command as on a machine with current versions of Node, Bun and Deno. */
 function start(cwd: string, command: string[]) {
@@ -294,22 +303,27 @@ describe("the other samples run", () => {
 });
 
 describe("commands", () => {
-  for (const page of pages.filter(({ path }) => path !== "README.md" && path !== GETTING_STARTED)) {
+  for (const page of pages.filter(({ path }) => path !== "README.md" && !path.startsWith("docs/guide/"))) {
     if (page.blocks.every(({ language }) => language !== "sh")) continue;
     test.concurrent(page.path, () => follow(page, folderOf(page)));
   }
 
-  test(GETTING_STARTED, async () => {
-    const { blocks, ...page } = pageAt(GETTING_STARTED);
-    const begin = blocks.findIndex(({ file }) => file !== undefined);
+  test("the guide, in a new project beside a clone", async () => {
+    const [creation] = GUIDE[0].blocks;
+    let calls = 0;
+    using service = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => Response.json(++calls) });
     // No folder above has packages that the project could use by mistake.
     const folder = await mkdtemp(join(tmpdir(), "eddy-beginner-"));
     const project = join(folder, "my-jobs");
     try {
       await copyCheckout(join(folder, "eddy"));
-      await follow({ ...page, blocks: blocks.slice(0, begin) }, folder);
-      for (const { file, body } of blocks) if (file !== undefined) await Bun.write(join(project, file), body);
-      await follow({ ...page, blocks: blocks.slice(begin) }, project);
+      await follow({ ...GUIDE[0], blocks: [creation] }, folder);
+      await Bun.write(join(project, ".env"), `SERVICE_URL=${service.url.origin}`);
+      for (const page of GUIDE) {
+        await writeGuideFiles(page, project);
+        await follow({ ...page, blocks: page.blocks.filter((block) => block !== creation) }, project);
+      }
+      expect(calls).toBe(1);
     } finally {
       await rm(folder, { recursive: true });
     }

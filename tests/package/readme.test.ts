@@ -101,7 +101,7 @@ test("projects beside the checkout", async () => {
   expect(pageAt("docs/guide/start.md").text).toContain(`\n${create.replace(/ +#.*/, "")}\n`);
   for (const command of sized([], [create])) {
     const created = await run(["bash", "-ec", setPath + command], scratch);
-    expect(created).toEqual({ code: 0, output: expect.stringContaining("cd my-jobs && npm install") });
+    expect(created).toEqual({ code: 0, output: expect.stringContaining("cd my-jobs && bun install") });
   }
 
   const enqueue = `npx eddy enqueue emails '{"to":"ada@example.com","subject":"Hello"}' --worker worker.mts`;
@@ -112,7 +112,7 @@ test("projects beside the checkout", async () => {
   expect({ code, output: code === 0 ? "" : output }).toEqual({ code: 0, output: "" });
   expect(output).toContain("E-mail sent");
   // A supervisor's signals reach this process, because npx is not in between.
-  const [supervised] = /^node_modules\/\.bin\/eddy/m.exec(pageAt("docs/guide/deploy.md").text) ?? [];
+  const [supervised] = /node_modules\/\.bin\/eddy/.exec(pageAt("docs/guide/deploy.md").text) ?? [];
   const started = await run(["bash", "-ec", `${setPath}exec ${supervised} --version`], own);
   expect(started).toEqual({ code: 0, output: expect.stringMatching(/^\d+\.\d+\.\d+\n$/) });
 }, 600_000);
