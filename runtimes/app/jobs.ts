@@ -29,7 +29,7 @@ import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods }
 import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
 import { NestedDrains } from "./nested_drains.ts";
 import { forOneKey } from "./one_key.ts";
-import { apiToken, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
+import { apiToken, type GivenOptions, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
 import type { Partitions } from "./partition_options.ts";
 import { type PartitionedHost, partitionedHost, partitionRequired } from "./partitioned_host.ts";
 import { reportingSettings } from "./routes.ts";
@@ -99,7 +99,7 @@ const BACKGROUND = options({
 
 export function jobsOn<Own extends Host>(
   createHost: (settings: Settings) => Own,
-  given: JobsOptions,
+  given: GivenOptions,
   newContext: (name: string) => AsyncContext | undefined,
 ): JobsParts<Own> {
   // On a server, an unhandled rejection would end the process.

@@ -10,11 +10,13 @@ import type { QueueRef } from "../../src/define/enqueue_options.ts";
 import type { OnError } from "../../src/define/on_error.ts";
 import { FAILURE_QUEUE, type WorkerOptions } from "../../src/define/options.ts";
 import type { HandlerParts } from "../../src/define/queue.ts";
+import type { WorkerSchedules } from "../../src/define/schedule.ts";
 import { registerClasses, type StoredClass } from "../../src/define/value_classes.ts";
 import { resolveWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { PartitionOptions } from "../../src/partitions/list.ts";
 import type { AsyncContext, Platform } from "../../src/platform.ts";
+import { resolveSchedules, type SchedulesOption } from "../../src/schedules/managing.ts";
 import { type Duration, durationMs } from "../../src/util/duration.ts";
 import { callable, flag, invalid, oneOf, options, validate } from "../../src/util/validate.ts";
 import { BUDGET_LIMITS, type BudgetOptions, JOB_COSTS } from "../../src/worker/drain/options.ts";
@@ -52,9 +54,17 @@ interface FromHost {
 }
 
 /** The options are the same on every runtime. */
-export interface JobsOptions extends WorkerOptions, PartitionOptions, ObjectOptions {
+export interface JobsOptions<Schedules = WorkerSchedules>
+  extends Omit<WorkerOptions, "schedules">,
+    PartitionOptions,
+    ObjectOptions {
   /** The queues with their handlers. An app that only enqueues needs none. */
   readonly queues?: readonly HandlerParts[];
+  /**
+   * Enqueues jobs at fixed times or intervals: `[cron(…), every(…)]`. A schedule is identified by its queue
+   * and its name, so the order does not matter. If the list may be empty, pass `schedules(...list)`.
+   */
+  readonly schedules?: Schedules;
   /** @deprecated Use `queues`, and `context` for a Worker's bindings. */
   readonly worker?: DefinitionSource<OwnEnv>;
   /**
@@ -121,6 +131,9 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions, ObjectOpti
   readonly timelines?: readonly string[];
 }
 
+/** The argument of `createJobs`. A plain `JobsOptions` has no list, because programs read its `schedules`. */
+export type GivenOptions = JobsOptions<SchedulesOption>;
+
 /** The checked options. */
 export interface Settings
   extends Required<
@@ -159,7 +172,7 @@ function requestTimeoutOf(given: Duration | undefined): number | undefined {
 }
 
 export function resolveSettings(
-  given: JobsOptions,
+  given: GivenOptions,
   newContext: () => AsyncContext | undefined,
   waitUntil: FromHost["waitUntil"],
 ): Settings {
@@ -220,11 +233,14 @@ export function resolveSettings(
     timelines = ["production"],
     worker,
     queues,
-    ...workerOptions
+    schedules: schedulesOption,
+    ...rest
   } = given;
+  const schedules = resolveSchedules(schedulesOption);
+  const workerOptions = { ...rest, ...(schedules !== undefined && { schedules }) };
   registerClasses(classes);
   const source = queues === undefined ? worker : resolveWorker({ queues, ...workerOptions });
-  const [unhandled] = (source === undefined && given.schedules?.queues) || [];
+  const [unhandled] = (source === undefined && schedules?.queues) || [];
   if (unhandled)
     throw new InvalidOptionError(`Queue ${unhandled} has a schedule, but no handler here. Add it to queues`);
   const objects = objectCounts(objectsOption);
@@ -235,7 +251,7 @@ export function resolveSettings(
     headers,
     log: given.log,
     requestTimeoutMs: requestTimeoutOf(requestTimeout),
-    schedules: given.schedules,
+    schedules,
     waker: wake && new Waker(wake, wakeFailed),
     wakeFailed,
     onError,

@@ -9,7 +9,7 @@ import type { Jobs } from "./app_jobs.ts";
 import { dashboardRoute } from "./dashboard_route.ts";
 import type { ObjectClass } from "./host.ts";
 import { jobsOn } from "./jobs.ts";
-import type { JobsOptions } from "./options.ts";
+import type { GivenOptions } from "./options.ts";
 import { processHost } from "./process/host.ts";
 
 /**
@@ -25,7 +25,7 @@ import { processHost } from "./process/host.ts";
  *
  * @throws {InvalidOptionError} when an option is unknown or cannot be used.
  */
-export function createJobs(options: JobsOptions = {}): Jobs {
+export function createJobs(options: GivenOptions = {}): Jobs {
   const { jobs, host, seam, waking } = jobsOn(processHost, options, newAsyncContext);
   return {
     ...jobs,

@@ -6,14 +6,14 @@
 
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Jobs } from "./app_jobs.ts";
-import { brokerSpecWith, type JobsOptions } from "./options.ts";
+import { brokerSpecWith, type GivenOptions } from "./options.ts";
 import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers/app.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";
 
 /** Creates your Worker's jobs. Does no I/O. */
-export function createJobs(options: JobsOptions = {}): Jobs {
+export function createJobs(options: GivenOptions = {}): Jobs {
   return appJobs(
     options,
     (url, env, platform, warn) => connectOverHttp(brokerSpecWith(refuseNats, url, env), platform, warn),

@@ -16,7 +16,7 @@
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { RouteHandler } from "./host.ts";
 import type { BaseJobs } from "./jobs.ts";
-import type { JobsOptions } from "./options.ts";
+import type { GivenOptions, JobsOptions } from "./options.ts";
 import { createDashboard as dashboardOf, type WorkersDashboardOptions } from "./workers/dashboard.ts";
 import { partsOf, workersJobs } from "./workers/jobs.ts";
 
@@ -29,7 +29,7 @@ export type { BaseJobs as Jobs, JobsOptions, WorkersDashboardOptions as Dashboar
  * Creates your Worker's jobs. Does no I/O. They are kept in the Durable Objects of the binding `EDDY_QUEUE`,
  * unless `broker` is a function. It cannot be a URL.
  */
-export function createJobs(options: JobsOptions = {}): BaseJobs {
+export function createJobs(options: GivenOptions = {}): BaseJobs {
   return workersJobs(options, refuseUrl);
 }
 

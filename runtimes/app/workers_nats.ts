@@ -17,7 +17,7 @@ import type { Platform } from "../../src/platform.ts";
 import { connectNats } from "../brokers/nats.ts";
 import { invocationBroker } from "../workers/invocation_broker.ts";
 import type { Jobs } from "./app_jobs.ts";
-import { brokerSpec, type JobsOptions, type Variables } from "./options.ts";
+import { brokerSpec, type GivenOptions, type Variables } from "./options.ts";
 import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers/app.ts";
 import { openRehearsedNats } from "./workers/rehearsal/nats_replies.ts";
 import type { OpenRehearsed } from "./workers/rehearsal/stage.ts";
@@ -26,7 +26,7 @@ export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";
 
 /** Creates your Worker's jobs. Does no I/O. */
-export function createJobs(options: JobsOptions = {}): Jobs {
+export function createJobs(options: GivenOptions = {}): Jobs {
   return appJobs(options, connectUrl, chooseRehearsed);
 }
 

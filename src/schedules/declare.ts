@@ -1,5 +1,5 @@
 /**
- * Declares schedules: what to enqueue, and when.
+ * Checks and encodes declared schedules.
  *
  * @module
  */
@@ -46,22 +46,12 @@ const DURATIONS = { expires: "expiresMs" };
 /** Any time will do: it is only used to check that an expression is ever due. */
 const SOME_TIME = 1_800_000_000_000;
 
-/**
- * Enqueues a job at an interval. It is due at multiples of the interval, such as each full hour for `"1h"`.
- *
- * @example
- * ```ts
- * every("refresh-feeds", "5m", feeds, { source: "all" })
- * ```
- *
- * @throws {InvalidOptionError} when the name, the interval or an option cannot be used.
- */
-export function every<Input>(
+export function intervalSchedule(
   name: string,
   interval: string,
-  queue: QueueRef<Input>,
-  body: NoInfer<Input>,
-  options: ScheduleOptions = {},
+  queue: QueueRef,
+  body: unknown,
+  options: ScheduleOptions,
 ): Schedule {
   validateValue("name", NAME, name, "for a schedule");
   const purpose = `for schedule ${name}`;
@@ -73,35 +63,24 @@ export function every<Input>(
   );
   assertOverlap(missed, overlap, purpose);
   assertQueue(queue);
-  return Object.freeze({
+  return {
     name,
     every: stored,
-    queue: queue as QueueRef,
+    queue,
     body,
     missed,
     overlap,
     job,
     ...bounds(start, end, purpose),
-  });
+  };
 }
 
-/**
- * Enqueues a job at the times of a cron expression: minute, hour, day of the month, month, day of the week. A
- * sixth field in front stands for seconds.
- *
- * @example
- * ```ts
- * cron("daily-report", "0 3 * * *", reports, { kind: "daily" }, { timeZone: "Europe/Berlin" })
- * ```
- *
- * @throws {InvalidOptionError} when the name, the expression or an option cannot be used.
- */
-export function cron<Input>(
+export function cronSchedule(
   name: string,
   expression: string,
-  queue: QueueRef<Input>,
-  body: NoInfer<Input>,
-  options: CronOptions = {},
+  queue: QueueRef,
+  body: unknown,
+  options: CronOptions,
 ): Schedule {
   validateValue("name", NAME, name, "for a schedule");
   const purpose = `for schedule ${name}`;
@@ -113,17 +92,17 @@ export function cron<Input>(
   assertOverlap(missed, overlap, purpose);
   assertQueue(queue);
   assertEverDue(expression, purpose);
-  return Object.freeze({
+  return {
     name,
     cron: expression,
     timeZone,
-    queue: queue as QueueRef,
+    queue,
     body,
     missed,
     overlap,
     job,
     ...bounds(start, end, purpose),
-  });
+  };
 }
 
 function checkedInterval(text: string, purpose: string): Interval {

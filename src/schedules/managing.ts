@@ -10,6 +10,7 @@ import type { Pattern, WorkerSchedules } from "../define/schedule.ts";
 import { NotSupportedError } from "../errors.ts";
 import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
+import { invalid } from "../util/validate.ts";
 import type { ScheduleDetails } from "./details.ts";
 import type { Schedule } from "./options.ts";
 
@@ -39,4 +40,26 @@ export interface ManagingSchedules extends WorkerSchedules {
 export function managing(option: WorkerSchedules | undefined): ManagingSchedules {
   if (option !== undefined && "manage" in option) return option as ManagingSchedules;
   throw new NotSupportedError("These jobs would run no schedule. Pass schedules: schedules() to createJobs");
+}
+
+/** The forms of the option `schedules`. */
+export type SchedulesOption = readonly Schedule[] | WorkerSchedules;
+
+/** @internal Each result of `cron` and `every` carries the function `schedules` under this key. */
+export const COMBINE: unique symbol = Symbol.for("eddy.schedules");
+
+/** Returns `schedules(...list)` for a list, and any other value as it is. */
+export function resolveSchedules(option: SchedulesOption | undefined): WorkerSchedules | undefined {
+  if (!Array.isArray(option)) return option as WorkerSchedules | undefined;
+  const wrong = option.findIndex((entry) => entry?.[COMBINE] === undefined);
+  if (wrong >= 0)
+    throw invalid(`schedules[${wrong}]`, option[wrong], "for createJobs", "expected cron(…) or every(…)");
+  if (option.length > 0) return option[0][COMBINE](...option);
+  // Without the code, stored schedules would neither run nor be removed.
+  throw invalid(
+    "schedules",
+    option,
+    "for createJobs",
+    "it is empty. Write schedules() or schedules(...list)",
+  );
 }

@@ -4,14 +4,14 @@
  * @example
  * ```ts
  * import { createJobs } from "eddy/app";
- * import { cron, every, schedules } from "eddy/schedules";
+ * import { cron, every } from "eddy/schedules";
  *
  * export const jobs = createJobs({
  *   queues: [reports.handle(report), feeds.handle(refresh)],
- *   schedules: schedules(
+ *   schedules: [
  *     cron("daily-report", "0 3 * * *", reports, { kind: "daily" }, { timeZone: "Europe/Berlin" }),
  *     every("refresh-feeds", "5m", feeds, {}),
- *   ),
+ *   ],
  * });
  * ```
  *
@@ -20,8 +20,8 @@
 
 export { Schedules } from "../compat/schedules.ts";
 export type { MissedRuns, WorkerSchedules } from "../define/schedule.ts";
-export { type CronOptions, cron, every, type Schedule, type ScheduleOptions } from "./declare.ts";
+export type { CronOptions, Schedule, ScheduleOptions } from "./declare.ts";
 export type { ScheduleDetails } from "./details.ts";
 export type { SchedulesDeps } from "./manager.ts";
 export type { Interval } from "./times.ts";
-export { schedules } from "./worker_schedules.ts";
+export { cron, every, schedules } from "./worker_schedules.ts";

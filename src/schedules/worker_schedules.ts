@@ -6,15 +6,68 @@
 
 import { offers, type RecordQueue } from "../broker.ts";
 import { startAsJobs } from "../compat/schedules_as_jobs/worker.ts";
+import type { QueueRef } from "../define/enqueue_options.ts";
 import type { ScheduleContext, WorkerSchedules } from "../define/schedule.ts";
 import { hashOf } from "../util/hash.ts";
 import { invalid } from "../util/validate.ts";
 import type { Declared } from "./declarations.ts";
-import { cron, every, type Schedule, toTemplate } from "./declare.ts";
+import {
+  type CronOptions,
+  cronSchedule,
+  intervalSchedule,
+  type Schedule,
+  type ScheduleOptions,
+  toTemplate,
+} from "./declare.ts";
 import { recordName } from "./entry.ts";
 import { Keeper, RETRY_SCHEDULE_LATER } from "./keeper.ts";
 import { ScheduleManager } from "./manager.ts";
-import type { ManagingSchedules } from "./managing.ts";
+import { COMBINE, type ManagingSchedules } from "./managing.ts";
+
+/**
+ * Enqueues a job at an interval. It is due at multiples of the interval, such as each full hour for `"1h"`.
+ *
+ * @example
+ * ```ts
+ * every("refresh-feeds", "5m", feeds, { source: "all" })
+ * ```
+ *
+ * @throws {InvalidOptionError} when the name, the interval or an option cannot be used.
+ */
+export function every<Input>(
+  name: string,
+  interval: string,
+  queue: QueueRef<Input>,
+  body: NoInfer<Input>,
+  options: ScheduleOptions = {},
+): Schedule {
+  return combinable(intervalSchedule(name, interval, queue as QueueRef, body, options));
+}
+
+/**
+ * Enqueues a job at the times of a cron expression: minute, hour, day of the month, month, day of the week. A
+ * sixth field in front stands for seconds.
+ *
+ * @example
+ * ```ts
+ * cron("daily-report", "0 3 * * *", reports, { kind: "daily" }, { timeZone: "Europe/Berlin" })
+ * ```
+ *
+ * @throws {InvalidOptionError} when the name, the expression or an option cannot be used.
+ */
+export function cron<Input>(
+  name: string,
+  expression: string,
+  queue: QueueRef<Input>,
+  body: NoInfer<Input>,
+  options: CronOptions = {},
+): Schedule {
+  return combinable(cronSchedule(name, expression, queue as QueueRef, body, options));
+}
+
+function combinable(schedule: Schedule): Schedule {
+  return Object.freeze({ ...schedule, [COMBINE]: schedules });
+}
 
 /**
  * Gives schedules to a worker. Without arguments, the worker only carries out those that were created at run
@@ -54,7 +107,7 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
     async setFrom(ports, queue, name, { cron: expression, every: interval = "", body, start, end, ...rest }) {
       const dateOf = (time?: number): Date | undefined => (time === undefined ? time : new Date(time));
       const options = { ...rest, start: dateOf(start), end: dateOf(end) };
-      const declare = expression === undefined ? every : cron;
+      const declare = expression === undefined ? intervalSchedule : cronSchedule;
       await new ScheduleManager(ports).set(declare(name, expression ?? interval, queue, body, options));
     },
     queues: [...byQueue.keys()],

@@ -12,7 +12,7 @@ import { connectRedisOverHttp } from "../../brokers/redis_over_http.ts";
 import type { BrokerSpec } from "../../brokers/spec.ts";
 import type { Jobs } from "../app_jobs.ts";
 import type { DashboardOptions } from "../dashboard_route.ts";
-import type { JobsOptions } from "../options.ts";
+import type { GivenOptions } from "../options.ts";
 import { routeWithFiles } from "./dashboard.ts";
 import type { ConnectUrl } from "./host.ts";
 import { partsOf, workersJobs } from "./jobs.ts";
@@ -22,7 +22,7 @@ import type { ChooseRehearsed } from "./rehearsal/rehearse.ts";
 import type { OpenRehearsed } from "./rehearsal/stage.ts";
 import { warningOfUpstash } from "./unused_upstash.ts";
 
-export function appJobs(options: JobsOptions, connectUrl: ConnectUrl, choose: ChooseRehearsed): Jobs {
+export function appJobs(options: GivenOptions, connectUrl: ConnectUrl, choose: ChooseRehearsed): Jobs {
   const jobs = workersJobs(options, connectUrl, choose);
   return Object.assign(jobs, {
     dashboard: (given: DashboardOptions = {}) =>

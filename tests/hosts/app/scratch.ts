@@ -3,14 +3,14 @@ import { afterEach, beforeEach } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createJobs, type Jobs, type JobsOptions } from "../../../runtimes/app/mod.ts";
+import { createJobs, type Jobs } from "../../../runtimes/app/mod.ts";
 
 export function scratchJobs() {
   const env = { ...process.env };
   const created: Jobs[] = [];
   const scratch = {
     folder: "",
-    create(options?: JobsOptions) {
+    create(options?: Parameters<typeof createJobs>[0]) {
       const jobs = createJobs(options);
       created.push(jobs);
       return jobs;
