@@ -51,6 +51,8 @@ export interface ChangedJob {
 
 /** A sleeping run is ready for a moment after each signal. */
 const WAITING: readonly RunStatus[] = ["ready", "sleeping", "waiting", "retrying"];
+/** A call that takes this long may have waited for a failover. */
+const MIN_FAILOVER_MS: number = 1_000;
 
 /**
  * Deletes a plain job, and asks a run and its descendants to end. A run that has ended stays as it is. In a
@@ -73,6 +75,7 @@ export async function cancelJob(
       await cancellation.passOn(target, known);
       return { ...changed, run: "cancelled" };
     }
+    const startedAt = target.platform.wallNow();
     const result = await request(target, id, "cancel", run.saved.version ?? 0);
     if (result === "ended") return { was: "done" };
     if (result === "dead") return { was: "dead", run: "failed" };
@@ -83,6 +86,7 @@ export async function cancelJob(
       // Its worker may have started children since the first lookup.
       const job = changed.was === "held" ? await queue.find?.(run.job.id) : run.job;
       if (job && job.state !== "done") await cancellation.passOn(target, await progressOf(queue, job));
+      if (target.platform.wallNow() - startedAt >= MIN_FAILOVER_MS) await repeatLostCancel(target, id, run);
       return changed;
     }
     // The run has left this store meanwhile.
@@ -90,6 +94,14 @@ export async function cancelJob(
   }
   // A run that waits for its group takes no signal, and has nothing to undo.
   return { was: await queue.cancel?.(storedId(id)) };
+}
+
+/** A failover can lose a run's cancel, and keep those of its children. The run would then fail instead. */
+async function repeatLostCancel(target: ControlTarget, id: string, before: FoundRun): Promise<void> {
+  const run = await findRun(target, id);
+  if (run === undefined || !hasBegun(run) || run.saved.run !== before.saved.run) return;
+  const { isCancelled } = await progressOf(target.queue, run.job);
+  if (!isCancelled) await request(target, id, "cancel", run.saved.version ?? 0);
 }
 
 export async function runJobNow(target: ControlTarget, id: string): Promise<ChangedJob> {
