@@ -85,9 +85,11 @@ test("the settings last as long as their comments say", () => {
   expect(spanOfHandler(FOR_A_DAY).least).toBeGreaterThan(24 * HOUR_MS);
 });
 
-test("each handler of the first pages, the recipes and the templates has one of those settings", () => {
+test("each handler of the guide, the recipes and the templates has one of those settings", () => {
+  // These pages show how to connect a host or leave another product.
+  const setups = /(frameworks|deno-deploy|nextjs|supabase|wake|moving[\w-]*)\.md$/;
   const copied = [
-    ...pages.filter(({ path }) => /^(README|docs\/(edge|getting-started|recipes\/.+))\.md$/.test(path)),
+    ...pages.filter(({ path }) => /^(README|docs\/(guide|recipes)\/)/.test(path) && !setups.test(path)),
     ...globSync("templates/*/*.ts", { cwd: ROOT }).map((path) => ({
       path,
       text: readFileSync(join(ROOT, path), "utf8"),
@@ -103,7 +105,7 @@ test("each handler of the first pages, the recipes and the templates has one of 
   expect(handlers.length).toBeGreaterThan(15);
   const brief = handlers.filter(({ code }) => !code.includes(FOR_AN_HOUR) && !code.includes(FOR_A_DAY));
   expect(brief).toEqual([]);
-  const webhooks = handlers.filter(({ code }) => code.includes("job.fetch("));
+  const webhooks = handlers.filter(({ code }) => /job\.fetch\(|\/webhook\//.test(code));
   expect(webhooks.map(({ code }) => code.includes(FOR_A_DAY))).toEqual([true, true]);
 });
 
