@@ -12,7 +12,7 @@ test("no page, template or example uses a deprecated form", () => {
   const patterns = [
     "README.md",
     "docs/*.md",
-    "docs/{brokers,guides,recipes}/*.md",
+    "docs/{guide,reference,recipes}/**/*.md",
     "templates/*/*.{ts,md}",
     "examples/**/*.{ts,md}",
   ];

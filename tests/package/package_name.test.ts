@@ -11,7 +11,7 @@ const FROM_REGISTRY = [
   /"bunx (?:-\S+ )*eddy/,
 ];
 
-test.each(["*.md", "docs/*.md", "docs/*/*.md", "templates/*/*", "tools/create-eddy/*"])(
+test.each(["*.md", "docs/*.md", "docs/*/*.md", "docs/reference/*/*.md", "templates/*/*", "tools/create-eddy/*"])(
   "%s",
   async (pattern) => {
     const paths = [...new Bun.Glob(pattern).scanSync(ROOT)];
