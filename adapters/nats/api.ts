@@ -19,13 +19,14 @@ export interface StoredMessage {
   readonly storedAt: number;
 }
 
-const NO_ROOM = "Lower the option maxBytes, delete unused streams, or raise the account's storage limit";
+const NO_ROOM =
+  "Lower the option maxBytes, delete streams that no app uses, or raise the account's storage limit";
 
 /** The fix for each error code that means a limit of the account or the server. */
 const LIMIT_FIXES: Readonly<Record<number, string>> = {
   10026: "A queue needs up to six consumers. Raise max_consumers or your plan",
   10027:
-    "Each queue needs two streams, and a third for steps, results or schedules. Delete unused ones, or raise max_streams or your plan",
+    "Each queue needs two streams, and a third for steps, results or schedules. Delete those that no app uses, or raise max_streams or your plan",
   10028: NO_ROOM,
   10047: NO_ROOM,
   10122: "Lower the option maxBytes",

@@ -17,7 +17,6 @@ import { type Account, readAccount } from "./account.ts";
 import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, unless } from "./api.ts";
 import { SAFE_MAX_BYTES_VERSION } from "./create_stream.ts";
 import { isNearlyFull, NEARLY_FULL } from "./headroom.ts";
-import { hiddenQueues } from "./hidden_queues.ts";
 import type { NatsLink } from "./link.ts";
 import { queueNamesOf } from "./names.ts";
 import type { ResolvedNatsOptions } from "./options.ts";
@@ -49,8 +48,7 @@ export function natsDiagnostics(
         const streams = await ownStreams(api, options.prefix);
         return [checkDurability(session, streams), checkCapacity(streams)];
       });
-      const hidden = await hiddenQueues(api, options.prefix);
-      return [...ofAccount, ...ofStreams, ...(hidden ? [warning("prefix", hidden.message, hidden.fix)] : [])];
+      return [...ofAccount, ...ofStreams];
     },
     async deleteScratch(name) {
       await forget(name);
@@ -87,7 +85,11 @@ function checkStreamLimit({ streams, maxStreams }: Account): Finding {
   const needs = "Each queue needs two, and a third for steps, results or schedules";
   const message = `The account has ${streams} of ${maxStreams} streams. ${needs}`;
   if (streams + 2 <= maxStreams) return ok("stream-limit", message);
-  return warning("stream-limit", message, "Delete unused streams, or raise max_streams or your plan");
+  return warning(
+    "stream-limit",
+    message,
+    "Raise max_streams or your plan, or delete streams that no app uses",
+  );
 }
 
 function checkDurability(session: NatsSession, streams: readonly StreamInfo[]): Finding {

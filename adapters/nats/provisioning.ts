@@ -44,7 +44,6 @@ import {
   streamWindowMs,
 } from "./dedupe_window.ts";
 import { HeadroomGuard } from "./headroom.ts";
-import { hiddenQueues } from "./hidden_queues.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 import { type NatsSession, SAFE_CLUSTER_VERSION } from "./session.ts";
 import { skipsJobs } from "./skipped_jobs.ts";
@@ -281,7 +280,7 @@ export class Provisioning {
     if (consumer.kind !== "source" && config.filter_subject !== consumer.subject) {
       this.#refuse(
         "open",
-        `${which} does not have the filter_subject ${consumer.subject}. Delete it, so that Eddy creates it again`,
+        `${which} does not have the filter_subject ${consumer.subject}. If another app uses it, choose another prefix. Otherwise delete it, and Eddy creates it again`,
       );
     }
   }
@@ -311,16 +310,9 @@ export class Provisioning {
     const found = await this.#find(api, wanted.name);
     if (found === undefined && !makes) this.#absent(wanted.name);
     const config = found ?? (await this.#create(api, wanted));
-    if (found === undefined && wanted.name === this.#queue.names.jobs) await this.#warnOfPrefix(api);
     const why = objection(config);
     if (why !== undefined) this.#refuse("open", `the stream ${wanted.name} ${why}`);
     return config;
-  }
-
-  async #warnOfPrefix(api: JetStreamApi): Promise<void> {
-    const { name, options, link } = this.#queue;
-    const hidden = await hiddenQueues(api, options.prefix, [name]);
-    if (hidden) link.warn(`${hidden.message}. ${hidden.fix}`);
   }
 
   async #find(api: JetStreamApi, stream: string): Promise<StreamConfig | undefined> {
@@ -369,7 +361,7 @@ export class Provisioning {
     const others = [...names].map((name) => name.slice(0, 200)).join(", ");
     this.#refuse(
       "open",
-      `its subjects (${wanted.subjects.join(", ")}) already belong to another stream (${others}). Use a prefix that differs in more than upper and lower case, or remove them from that stream`,
+      `its subjects (${wanted.subjects.join(", ")}) already belong to another stream (${others}). Use a prefix that differs in more than upper and lower case`,
     );
   }
 

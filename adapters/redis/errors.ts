@@ -88,7 +88,7 @@ const HARMLESS = [
 
 /** Upstash's errors for too much data, and what to do. The error of a script may quote them anywhere. */
 const QUOTAS: Readonly<Record<string, string>> = {
-  "DB capacity quota exceeded": "delete dead letters, finished jobs or other data, or choose a larger plan",
+  "DB capacity quota exceeded": "delete dead letters or finished jobs of this app, or choose a larger plan",
   "max single record size exceeded":
     "let workers shorten the queue, delete its dead letters or old runs, or spread its jobs over more queues",
 };
@@ -173,7 +173,7 @@ export function errorReply(
   }
   const shown = harmlessPartOf(text);
   if (text.startsWith("WRONGTYPE")) {
-    const why = `has a key of this queue with the wrong type (${shown}); find out what wrote it, then remove or rename it`;
+    const why = `has a key of this queue with the wrong type (${shown}); find out what wrote it. If another app uses it, choose another prefix. Otherwise remove it`;
     return new RequestFailure(why);
   }
   const outcome = NOTHING_DONE.test(text) ? "unchanged" : "unknown";

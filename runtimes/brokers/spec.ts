@@ -374,7 +374,7 @@ function sameUrl(a: string, b: string): boolean {
   }
 }
 
-/** Returns a broker as text that is safe to show: without credentials or parameters. */
+/** Returns a broker as text that is safe to show. It has no credentials, and no parameter but `prefix`. */
 export function describeBroker(spec: BrokerSpec | OneNodeSpec): string {
   switch (spec.kind) {
     case "memory":
@@ -382,18 +382,23 @@ export function describeBroker(spec: BrokerSpec | OneNodeSpec): string {
     case "sqlite":
       return `sqlite:${spec.file}`;
     case "redis":
-      return new URL(spec.url).origin;
+      return withPrefix(new URL(spec.url).origin, spec.prefix);
     case "redis-tcp": {
-      const { pathname } = new URL(splitHosts(spec.url)[0] as string);
-      return `${originOf(spec.url)}${/^\/\d+$/.test(pathname) ? pathname : ""}`;
+      const { pathname, searchParams } = new URL(splitHosts(spec.url)[0] as string);
+      const database = /^\/\d+$/.test(pathname) ? pathname : "";
+      return withPrefix(originOf(spec.url) + database, searchParams.getAll("prefix").at(-1));
     }
     case "postgres":
       return `postgres://${new URL(spec.url).host}`;
     case "rabbitmq":
       return `amqp://${new URL(spec.url).host}`;
     case "nats":
-      return natsUrls(spec).map(natsOrigin).join(",");
+      return withPrefix(natsUrls(spec).map(natsOrigin).join(","), spec.prefix);
   }
+}
+
+function withPrefix(address: string, prefix: string | undefined): string {
+  return prefix === undefined ? address : `${address}?prefix=${prefix}`;
 }
 
 /** Returns the `Refuse` for a URL that came from this flag or variable. */

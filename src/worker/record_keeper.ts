@@ -12,7 +12,7 @@ import { asError, brokerBackoffMs, ignoreRejection, type Send, withDeadline } fr
 import { isOfRuns, sweepDue } from "../workflow/sweep.ts";
 
 export const UNKNOWN_SCHEDULE =
-  "The queue has a schedule, but this worker has none. Pass schedules: schedules() to createJobs, or remove it with `eddy schedules`";
+  "The queue has a schedule, but this worker has none. Pass schedules: schedules() to createJobs. If no app needs the schedule, remove it with `eddy schedules`";
 
 /** Milliseconds to wait when only unknown schedules are due, since they stay due. */
 const UNKNOWN_PAUSE_MS = 60_000;

@@ -149,25 +149,13 @@ test.each([
   expect(app.warnings.join()).not.toContain("hush");
 });
 
-test("Eddy and the doctor say if a prefix may hide the jobs of a queue", async () => {
-  async function warningsOf(query: string, name: string) {
-    await using app = watchedApp(query, name);
-    await app.jobs.enqueue(app.work, 1);
-    return app.warnings;
-  }
-  async function findingsOf(prefix?: string) {
-    const broker = new NatsBroker({ url: nats.url, prefix });
-    const findings = await broker.diagnostics(30_000).inspect!().finally(() => broker.close());
-    return findings.filter(({ check }) => check === "prefix").map((one) => `${one.status}: ${one.message}`);
-  }
-  const hides = "The prefix new hides any jobs of old.orders under the default prefix EDDY";
-  expect(await warningsOf("", "old.orders")).toEqual([]);
-  expect(await findingsOf()).toEqual([]);
-  expect(await findingsOf("new")).toEqual([expect.stringContaining("old.orders")]);
-  expect(await warningsOf("?prefix=new", "unrelated")).toEqual([]);
-  expect(await findingsOf("new")).toEqual([]);
-  expect(await warningsOf("?prefix=new", "old.orders")).toEqual([expect.stringContaining(hides)]);
-  // Only the call that creates the streams pays for the check.
-  expect(await warningsOf("?prefix=new", "old.orders")).toEqual([]);
-  expect(await findingsOf("new")).toEqual([`warning: ${hides}`]);
+test("staging gets no advice about the queues of production", async () => {
+  await using production = watchedApp("", "shared.orders");
+  await using staging = watchedApp("?prefix=staging", "shared.orders");
+  for (const { jobs, work } of [production, staging]) await jobs.enqueue(work, 1);
+  expect(staging.warnings).toEqual([]);
+  const broker = new NatsBroker({ url: nats.url, prefix: "staging" });
+  const findings = await broker.diagnostics(30_000).inspect!().finally(() => broker.close());
+  expect(findings.map(({ check }) => check)).toEqual(["stream-limit", "durability", "capacity"]);
+  for (const { jobs } of [staging, production]) expect(await jobs.drain()).toMatchObject({ acked: 1 });
 });

@@ -149,8 +149,16 @@ describe("the broker", () => {
   test("is shown without path, query and token", () => {
     const spec = chooseBroker("https://x.example:1/hush", { EDDY_BROKER_TOKEN: "hush" });
     expect(describeBroker(spec)).toBe("https://x.example:1");
-    expect(describeBroker(chooseBroker("ws://a:1/hush,ws://b?prefix=hush", {}))).toBe("ws://a:1,ws://b");
+    expect(describeBroker(chooseBroker("ws://a:1/hush,ws://b?key=hush", {}))).toBe("ws://a:1,ws://b");
   });
+
+  test.each(["https://a", "redis://a:1/2", "redis+cluster://a:1,b:2", "ws://a,ws://b"])(
+    "is shown with its prefix: %s",
+    (address) => {
+      const url = `${address}?prefix=staging`;
+      expect(describeBroker(chooseBroker(url, { EDDY_BROKER_TOKEN: "hush" }))).toBe(url);
+    },
+  );
 });
 
 describe("the address", () => {
