@@ -10,19 +10,21 @@ import * as v from "valibot";
 import { redirectWarnings } from "../../../adapters/kit/warnings.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
+import type { LogSink } from "../../../src/log.ts";
 import { logIn } from "../../../src/partitions/definition.ts";
 import { callable, validateValue } from "../../../src/util/validate.ts";
 import { withListener } from "../../../src/worker/listeners.ts";
 import { describeBroker } from "../../brokers/spec.ts";
 import { shareVercelToken } from "../../platform/process/vercel_token.ts";
 import { consoleLog } from "../../platform/shared/console_log.ts";
+import { harmless } from "../../platform/workers/console_log.ts";
 import { brokerWarnings } from "../broker_warnings.ts";
 import type { Host, RouteHandler, StartOptions, Tokens } from "../host.ts";
 import { brokerSpec, type Settings } from "../options.ts";
 import { variablesIn } from "../partition_options.ts";
 import { sharedConnection } from "./connections.ts";
 import { detectRuntime, hostWithoutDisk, waitUntil } from "./detect.ts";
-import { whyNoJobs } from "./previews.ts";
+import { previewWarning, whyNoJobs } from "./previews.ts";
 import { Session } from "./session.ts";
 import { unloadedBrokerWarning } from "./unloaded_broker.ts";
 
@@ -37,7 +39,14 @@ export function processHost(settings: Settings): ProcessHost {
   let opening: Promise<Session> | undefined;
   let started: Session | undefined;
   let closing: Promise<void> | undefined;
+  let hasWarned = false;
+  const warnOnce = (warning: string | undefined, log: LogSink = consoleLog): void => {
+    if (warning === undefined || hasWarned) return;
+    hasWarned = true;
+    harmless(log)("warn", warning, {});
+  };
   const session = () => {
+    if (opening === undefined) warnOnce(previewWarning(settings.timelines), settings.log);
     // A worker or a shared drain outlives the request that started it, and that request's token.
     shareVercelToken();
     opening ??= openSession(settings, worker).catch((error) => {
@@ -46,13 +55,9 @@ export function processHost(settings: Settings): ProcessHost {
     });
     return opening;
   };
-  let hasWarned = false;
   const mayRunJobs = () => {
     const why = whyNoJobs(settings.timelines);
-    if (why !== undefined && !hasWarned) {
-      hasWarned = true;
-      (worker().log ?? consoleLog)("warn", why, {});
-    }
+    if (why !== undefined) warnOnce(why, worker().log);
     return why === undefined;
   };
   const assertMayRunJobs = () => {

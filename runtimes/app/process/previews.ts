@@ -13,10 +13,16 @@ export const CHECKING = Symbol.for("eddy.checking");
 export function whyNoJobs(timelines: readonly string[]): string | undefined {
   if (CHECKING in globalThis)
     return "This file starts a worker or a drain, but no jobs run during eddy check";
+  return previewWarning(timelines);
+}
+
+/** Returns the warning for a deployment that is not among the timelines. */
+export function previewWarning(timelines: readonly string[]): string | undefined {
   const name = deploymentName();
   if (name === undefined || timelines.includes(name)) return undefined;
   return (
     `This deployment (${name}) runs no jobs, because it may share production's database. ` +
-    `If it has its own, add "${name}" to the option timelines of createJobs`
+    "Production would then run the jobs that it enqueues. " +
+    `If it has its own database, add "${name}" to the option timelines of createJobs`
   );
 }

@@ -41,6 +41,19 @@ const HOSTS: Record<string, (name: string) => void> = {
 };
 
 describe.each(Object.entries(HOSTS))("on %s", (_, deployAs) => {
+  test("a preview that only enqueues warns once, unless it is among the timelines", async () => {
+    async function warningsOf(deployment: string, options = {}) {
+      deployAs(deployment);
+      const warnings: string[] = [];
+      const jobs = create({ broker: database(), log: (_, text) => warnings.push(text), ...options });
+      for (const body of [1, 2]) await jobs.enqueue(numbers, body);
+      return warnings;
+    }
+    expect(await warningsOf("staging")).toEqual([expect.stringContaining("Production would then run")]);
+    expect(await warningsOf("staging", { timelines: ["staging"] })).toEqual([]);
+    expect(await warningsOf("production")).toEqual([]);
+  });
+
   test("a preview neither runs production's jobs nor ends its schedules", async () => {
     const broker = database();
     deployAs("production");
