@@ -109,7 +109,9 @@ export function jobsOn<Own extends Host>(
       log("error", "Work that was given to waitUntil has failed", { error: describeThrown(error) });
     host.waitUntil(Promise.resolve(work).catch(report));
   };
-  const settings = resolveSettings(given, () => newContext("headers"), waitUntil);
+  const worker = (): WorkerDefinition => settings.worker(host.env);
+  const onEnqueued = unlistedHandlerCheck(worker);
+  const settings = resolveSettings(given, () => newContext("headers"), waitUntil, onEnqueued);
   const seam: TestSeam = {};
   const { partitions } = settings;
   const nested = new NestedDrains(newContext("drain"));
@@ -117,8 +119,6 @@ export function jobsOn<Own extends Host>(
   const partitioned = partitions && partitionedHost(createWatched, settings, partitions);
   const host = partitioned ?? createWatched(settings);
   const wakingAll = waking(settings, () => seam.host ?? host);
-  const worker = () => settings.worker(host.env);
-  const onEnqueued = unlistedHandlerCheck(worker);
   const owns = ({ name }: QueueName): boolean =>
     settings.hasWorker && worker().queues.some(({ handler }) => handler.queue.name === name);
   const secret = () => {

@@ -37,6 +37,7 @@ import { withApp, withOptions } from "./app_definition.ts";
 import { AppHeaders, type HeadersOption } from "./app_headers.ts";
 import { assertObjectsFit, OBJECT_FIELDS, type ObjectOptions, objectCounts } from "./object_options.ts";
 import { type Partitions, partitionsOf, type Variables } from "./partition_options.ts";
+import { type QueueCheck, withUnlistedCheck } from "./unlisted_handlers.ts";
 import { type ReportWakeFailure, wakeFailures } from "./wake_failures.ts";
 import { type WakeOption, Waker } from "./waker.ts";
 
@@ -175,6 +176,7 @@ export function resolveSettings(
   given: GivenOptions,
   newContext: () => AsyncContext | undefined,
   waitUntil: FromHost["waitUntil"],
+  warnIfUnlisted: QueueCheck,
 ): Settings {
   const schema = options({
     ...v.entriesFromList(
@@ -239,7 +241,10 @@ export function resolveSettings(
   const schedules = resolveSchedules(schedulesOption);
   const workerOptions = { ...rest, ...(schedules !== undefined && { schedules }) };
   registerClasses(classes);
-  const source = queues === undefined ? worker : resolveWorker({ queues, ...workerOptions });
+  const source =
+    queues === undefined
+      ? worker
+      : withUnlistedCheck(resolveWorker({ queues, ...workerOptions }), warnIfUnlisted);
   const [unhandled] = (source === undefined && schedules?.queues) || [];
   if (unhandled)
     throw new InvalidOptionError(`Queue ${unhandled} has a schedule, but no handler here. Add it to queues`);

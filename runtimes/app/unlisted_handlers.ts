@@ -6,16 +6,24 @@
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { consoleLog } from "../platform/shared/console_log.ts";
 
+export type QueueCheck = (queue: { readonly name: string }) => void;
+
 /** Returns a function that checks each queue once. A queue without a handler is meant for another worker. */
-export function unlistedHandlerCheck(worker: () => WorkerDefinition): (queue: { name: string }) => void {
+export function unlistedHandlerCheck(worker: () => WorkerDefinition): QueueCheck {
   const check = unservedQueueCheck(worker);
   return (queue) => {
     if ("callback" in queue) check(queue);
   };
 }
 
+/** Returns a worker whose handlers check the queues that they enqueue to. */
+export function withUnlistedCheck(worker: WorkerDefinition, warnIfUnlisted: QueueCheck): WorkerDefinition {
+  const queues = worker.queues.map((queue) => ({ ...queue, options: { ...queue.options, warnIfUnlisted } }));
+  return { ...worker, queues };
+}
+
 /** Returns a function that warns once of each queue that the worker does not serve. */
-export function unservedQueueCheck(worker: () => WorkerDefinition): (queue: { name: string }) => void {
+export function unservedQueueCheck(worker: () => WorkerDefinition): QueueCheck {
   const checked = new Set<string>();
   return (queue) => {
     if (checked.has(queue.name)) return;

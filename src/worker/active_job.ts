@@ -476,6 +476,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
       platform: { randomId: enqueuer.randomId, wallNow: () => platform.wallNow() },
       log,
       inherited: this.headersForNewJob(),
+      warnIfUnlisted: this.#context.options.warnIfUnlisted,
     };
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;

@@ -252,6 +252,7 @@ export class Execution implements RunEngine {
 
   #runHost(): RunHost {
     const { platform, queue, broker, log } = this.#context;
+    const { warnIfUnlisted } = this.#context.options;
     const { scope } = this.#job;
     const value = scope?.value;
     return {
@@ -260,7 +261,7 @@ export class Execution implements RunEngine {
         return value;
       },
       queue: queue as QueueRef,
-      target: () => ({ broker, platform, log, inherited: this.#job.headersForNewJob() }),
+      target: () => ({ broker, platform, log, warnIfUnlisted, inherited: this.#job.headersForNewJob() }),
       now: () => this.#now,
       ...reporting(this.#job, this.#attempts, () => (this.#ending ? undefined : this.#run)),
     };
