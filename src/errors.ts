@@ -105,12 +105,25 @@ export class BrokerError extends Error {
   readonly overloaded: boolean;
 
   constructor(broker: string, verb: string, message: string, options: BrokerErrorOptions = {}) {
-    super(message, options);
+    super(message.replace(`Cannot ${verb}`, `Cannot ${inWords(verb)}`), options);
     this.broker = broker;
     this.verb = verb;
     this.unchanged = options.unchanged ?? false;
     this.overloaded = options.overloaded ?? false;
   }
+}
+
+const VERB_WORDS: Readonly<Record<string, string>> = {
+  sizes: "count the jobs",
+  overview: "read the overview",
+  queues: "list the queues",
+  groups: "list the groups",
+  limitedKeys: "list the limited keys",
+};
+
+/** Returns the name of a broker's method as English: `read records` for `readRecords`. */
+function inWords(verb: string): string {
+  return VERB_WORDS[verb] ?? verb.replace(/\B[A-Z](?=[a-z])/g, (letter) => ` ${letter.toLowerCase()}`);
 }
 
 /** True if the broker's account has no room for one queue. Its other queues can still run. */

@@ -42,20 +42,22 @@ function recorded(more: Partial<BrokerQueue> = {}) {
 }
 
 test("a queue has to be open, and its broker not closed", async () => {
-  const { broker, queue, calls } = recorded({ sizes: async () => ({}) as never });
+  const { broker, queue, calls } = recorded({ sizes: async () => ({}) as never, runNow: async () => "dead" });
+  const words = { sizes: "count the jobs", runNow: "run now" };
   const verbs = {
     enqueue: () => queue.enqueue("request", [job("a")]),
     claim: () => queue.claim({ leaseId: leaseId(), max: 1, waitMs: 0 }),
     settle: () => queue.settle([]),
     renew: () => queue.renew([]),
     sizes: () => queue.sizes!(),
+    runNow: () => queue.runNow!("a"),
   };
   for (const [verb, call] of Object.entries(verbs)) {
     expect(call()).rejects.toMatchObject({
       code: "broker-failed",
       broker: "recorder",
       verb,
-      message: `Cannot ${verb}: queue work is not open; call open() first`,
+      message: `Cannot ${words[verb] ?? verb}: queue work is not open; call open() first`,
     });
   }
   expect(calls).toEqual([]);
@@ -63,7 +65,7 @@ test("a queue has to be open, and its broker not closed", async () => {
   for (const call of Object.values(verbs)) await call();
   broker.isClosed = true;
   for (const [verb, call] of Object.entries({ ...verbs, open: () => queue.open() })) {
-    expect(call()).rejects.toThrow(`Cannot ${verb}: the broker is closed; open a new one`);
+    expect(call()).rejects.toThrow(`Cannot ${words[verb] ?? verb}: the broker is closed; open a new one`);
   }
 });
 

@@ -45,7 +45,7 @@ test.each(VERBS)("%s, without a stream: the error is a BrokerError and names the
   const error = await failure(act(await withoutStreams()));
   expect(error).toBeInstanceOf(BrokerError);
   expect(error).toMatchObject({ name: "BrokerError", broker: "nats", verb });
-  expect((error as Error).message).toStartWith(`Cannot ${verb}: `);
+  expect((error as Error).message).toStartWith(`Cannot ${verb === "sizes" ? "count the jobs" : verb}: `);
 });
 
 test("if JetStream is temporarily unavailable, connected clients get a temporary error", async () => {
