@@ -508,7 +508,7 @@ export interface QueueOverview extends Overdue {
   readonly drainNote?: string | undefined;
 }
 
-/** `done` jobs exist only where an ack keeps them. */
+/** A `held` job is running, and a `dead` one has failed. `done` jobs exist only with `keepDone`. */
 export type JobState = "ready" | "delayed" | "held" | "dead" | "done";
 
 /** The states whose jobs can be deleted together. */
@@ -517,6 +517,13 @@ export type ClearedState = Exclude<JobState, "held">;
 /** A job as `peek` and `find` show it. Times are Unix milliseconds of the broker's clock. */
 export interface PeekedJob {
   readonly id: string;
+  /**
+   * - `"ready"`: it waits for a worker.
+   * - `"delayed"`: it waits for a time, such as that of its next attempt.
+   * - `"held"`: it is running, or about to start in a worker.
+   * - `"dead"`: it has failed, and is a dead letter.
+   * - `"done"`: it has succeeded, and `keepDone` keeps it.
+   */
   readonly state: JobState;
   /** The number of attempts so far. */
   readonly attempts: number;
@@ -706,7 +713,7 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
   /**
    * Returns the job with this id, if it is in one of the states. Default all. If an id was used again, a job
    * that has not ended comes first, then a dead letter. Like `cancel` and `runNow`, it should not scan the
-   * queue, not even for an absent id: `Producer.result` polls with it.
+   * queue, not even for an absent id: `jobs.result` polls with it.
    */
   find?(id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined>;
 

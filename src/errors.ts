@@ -178,7 +178,7 @@ export class OutOfBudgetError extends WorkerStoppedError {
   }
 }
 
-/** Reason of an aborted `job.signal`: the handler ran longer than its `timeoutMs`. The job is retried. */
+/** Reason of an aborted `job.signal`: the handler ran longer than its `timeout`. The job is retried. */
 export class JobTimeoutError extends Error {
   override name = "JobTimeoutError";
   readonly code = "job-timeout";
@@ -268,7 +268,7 @@ export class JobFailedError extends Error {
   }
 }
 
-/** The child of a `job.invoke` ended without a result. Unless it is caught, the parent is a dead letter. */
+/** The child of a `run.invoke` ended without a result. Unless it is caught, the parent is a dead letter. */
 export class ChildFailedError extends JobFailedError {
   override name = "ChildFailedError";
   /** The child's queue. */

@@ -1,5 +1,5 @@
 /**
- * Keeps the stream's `duplicate_window` in line with the `dedupeWindowMs` of the programs that share it.
+ * Keeps the stream's `duplicate_window` in line with the `dedupeWindow` of the programs that share it.
  *
  * Only a worker lowers the window, and notes that in the stream's description. Producers leave such a window
  * alone. If another program raises it again, the longer window stays, so the two never take turns.

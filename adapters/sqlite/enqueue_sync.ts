@@ -1,5 +1,5 @@
 /**
- * Enqueues within the caller's own transaction. SQLite's transactions are synchronous, so a `Producer` cannot
+ * Enqueues within the caller's own transaction. SQLite's transactions are synchronous, so `jobs.with` cannot
  * do it.
  *
  * @module

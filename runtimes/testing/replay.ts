@@ -26,7 +26,7 @@ const JOURNAL = v.object({
  * await replay(orders, await readFile("order.json", "utf8"));
  * ```
  *
- * @param journal the value of `Producer.journal`, or the text that `eddy job --journal` prints.
+ * @param journal the value of `jobs.journal`, or the text that `eddy job --journal` prints.
  * @throws {Error} with the reason, if the run would be blocked or would fail.
  * @throws {TypeError} if an argument is not what it should be.
  */

@@ -58,7 +58,7 @@ export interface EnqueuedJob {
  * const { state, enqueued } = await runOnce(orders.handle(handleOrder), { id: "A-1" });
  * ```
  *
- * @throws as `Producer.enqueue`, if the job cannot be enqueued.
+ * @throws as `jobs.enqueue`, if the job cannot be enqueued.
  * @throws {Error} if a workflow breaks a rule.
  */
 export async function runOnce(

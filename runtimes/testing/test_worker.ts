@@ -71,9 +71,9 @@ type Control =
 
 /** If a run breaks a rule between two calls, the next one throws. */
 export interface TestWorker extends Pick<Producer, Control> {
-  /** Like `Producer.result`, but it does not wait: it throws if the job has not ended. */
+  /** Like `jobs.result`, but it does not wait: it throws if the job has not ended. */
   result<Result>(queue: QueueName & Returning<Result>, id: string): Promise<JobResult<Result>>;
-  /** Enqueues a job, as `Producer.enqueue` does. */
+  /** Enqueues a job, as `jobs.enqueue` does. */
   enqueue<Input>(queue: QueueRef<Input>, body: NoInfer<Input>, options?: EnqueueOptions): Promise<Enqueued>;
   /**
    * Runs all jobs until each is done or dead. Skips the time until delayed jobs and retries are due. Returns

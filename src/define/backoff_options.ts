@@ -30,7 +30,12 @@ export type BackoffFunction = (attempt: number, error: unknown) => number;
 /** A {@linkcode BackoffFunction} that may also return a duration, such as `"1h"`. */
 export type BackoffFunctionInput = (attempt: number, error: unknown) => Duration;
 
-/** The delays before retries. `base` and `max` are `baseMs` and `maxMs` as durations. */
-export type BackoffInput = BackoffOptions & { readonly base?: Duration; readonly max?: Duration };
+/** The delays before retries. Each is random, up to a limit that doubles with each attempt. */
+export type BackoffInput = BackoffOptions & {
+  /** The upper end of the first delay. Default 1 second. */
+  readonly base?: Duration;
+  /** The longest delay. Default 10 minutes. */
+  readonly max?: Duration;
+};
 
 export const BACKOFF_DURATIONS: DurationNames = { base: "baseMs", max: "maxMs" };

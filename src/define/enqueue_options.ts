@@ -22,8 +22,9 @@ export type QueueName = Pick<QueueRef, "name" | "dedupeWindowMs">;
 export interface EnqueueOptions {
   /**
    * An id of your own. Another job with this id is not added while this one waits, is delayed or runs, nor
-   * for the queue's `dedupeWindowMs` after it ended. Any text of 1 to 200 characters, or of about 48 outside
-   * ASCII. By default each job gets a new id.
+   * for the queue's `dedupeWindow` after it ended: **ten minutes** by default. Later, the same id adds a
+   * new job. Any text of 1 to 200 characters, or of about 48 outside ASCII.
+   * By default each job gets a new id.
    *
    * A job that enqueues its successor has to give it another id, such as `sync:2` after `sync:1`.
    */
@@ -31,9 +32,9 @@ export interface EnqueueOptions {
   /**
    * Until when the id keeps out other jobs:
    *
-   * - `"untilDone"`: as described above. This is the default.
+   * - `"untilDone"`: until the job has ended, and then for the queue's `dedupeWindow`. This is the default.
    * - `"untilStarted"`: only while the job waits. Once it runs, the next one can be added.
-   * - `"latest"`: the same, and a new job replaces the one that waits. With `delayMs`, the job runs when no
+   * - `"latest"`: the same, and a new job replaces the one that waits. With `delay`, the job runs when no
    *   newer one came for that time.
    */
   readonly unique?: "untilDone" | "untilStarted" | "latest" | undefined;
@@ -105,7 +106,7 @@ export interface PlannedJob {
  *
  * @example
  * ```ts
- * await producer.enqueueMany(resize, images, { whenDone: jobFor(notify, { album: 7 }) });
+ * await jobs.enqueueMany(resize, images, { whenDone: jobFor(notify, { album: 7 }) });
  * ```
  */
 export function jobFor<Input>(

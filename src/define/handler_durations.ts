@@ -1,5 +1,5 @@
 /**
- * The times of a handler that can be written as durations: `timeout: "5m"` for `timeoutMs: 300_000`.
+ * The times of a handler that can be written as durations, such as `timeout: "5m"`.
  *
  * @module
  */
@@ -29,6 +29,10 @@ export interface HandlerOptionsInput extends Omit<HandlerOptions, "limits" | "ba
   /** How long a job stays with a worker that has stopped renewing it. Default 30 seconds. */
   readonly lease?: Duration;
   readonly backoff?: BackoffInput | BackoffFunction | BackoffFunctionInput;
+  /**
+   * Keeps finished jobs and their results for `jobs.find` and `jobs.result`. `for` defaults to an hour.
+   * Without this option, a job is deleted when it is done.
+   */
   readonly keepDone?: KeepDoneOptions & { readonly for?: Duration };
   /** Deletes the dead letters that are older than `for`, or beyond the newest `most`. Default: all stay. */
   readonly keepDead?: KeepDoneOptions & { readonly for?: Duration };

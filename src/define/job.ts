@@ -77,8 +77,7 @@ export interface Job<Body = unknown> extends WithContext {
    * Retries the job after the handler has returned. This was one attempt: after the last one the job becomes
    * a dead letter. If `retry` and `deadLetter` are both called, the last call counts.
    *
-   * @throws {InvalidOptionError} when an option is unknown.
-   * @throws {RangeError} when `delayMs` is not a whole number of milliseconds, 0 or more.
+   * @throws {InvalidOptionError} when an option is unknown, or `delay` is no duration.
    */
   retry(options?: RetryOptions): void;
   /** Makes the job a dead letter after the handler has returned. */
@@ -128,7 +127,7 @@ export interface Job<Body = unknown> extends WithContext {
    */
   sleep(name: string, duration: Duration | Date): Promise<void>;
   /**
-   * Waits like {@linkcode Job.sleep} until `Producer.signal` sends this name, and returns the signal's value.
+   * Waits like {@linkcode Job.sleep} until `jobs.signal` sends this name, and returns the signal's value.
    * A signal that came earlier counts. Returns undefined after the timeout. The value's type is not checked.
    *
    * @deprecated Use `run.waitFor` in `queue(…).workflow(…)`.
@@ -167,7 +166,7 @@ export interface Job<Body = unknown> extends WithContext {
    * Enqueues a job when this one is done, or begins to wait. If this attempt fails first, the new job never
    * exists, unless a step enqueued it and was saved. Returns its id.
    *
-   * @throws as `Producer.enqueue`, and `NotSupportedError` if the broker cannot do both in one step.
+   * @throws as `jobs.enqueue`, and `NotSupportedError` if the broker cannot do both in one step.
    */
   enqueue<Input>(queue: QueueRef<Input>, body: NoInfer<Input>, options?: EnqueueOptions): Promise<string>;
   /** Like {@linkcode Job.enqueue}, for many jobs, and for one that follows when all of them are done. */

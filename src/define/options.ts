@@ -101,7 +101,7 @@ export interface HandlerOptions {
    */
   readonly safetyPollMs?: number;
   /**
-   * Keeps finished jobs, with what their handler returned, so that `Producer.find` and `Producer.result` can
+   * Keeps finished jobs, with what their handler returned, so that `jobs.find` and `jobs.result` can
    * read them. By default a job is deleted when it is done.
    */
   readonly keepDone?: KeepDoneOptions;

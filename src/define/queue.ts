@@ -168,7 +168,7 @@ const QUEUE = options({
   codec: v.optional(oneOf(["json", "text", "bytes"]), "json"),
   dedupeWindowMs: v.optional(whole(0), 600_000),
 });
-/** The other options are checked by `defineWorker`. */
+/** The other options are checked by `resolveWorker`. */
 const BATCH = v.object(
   { batchSize: v.optional(whole(1), 16), waitMs: v.optional(milliseconds(0), 0) },
   "an object",

@@ -17,7 +17,7 @@ type Opaque = Response | Request | RegExp | Promise<unknown>;
 type Bytes = ArrayBuffer | ArrayBufferView | Blob;
 
 /**
- * The type of a value after `job.step` has saved it. As in JSON, a `Date` becomes a string, `undefined`
+ * The type of a value after a plain job has saved it. As in JSON, a `Date` becomes a string, `undefined`
  * becomes `null`, and methods are left out. Maps, sets and bytes stay what they are.
  */
 export type StepResult<T> = unknown extends T

@@ -133,7 +133,7 @@ export class Producer {
    * ```ts
    * await sql.begin(async (tx) => {
    *   await tx`insert into users (name) values ('ada')`;
-   *   await producer.with(tx).enqueue(welcomes, { name: "ada" });
+   *   await jobs.with(tx).enqueue(welcomes, { name: "ada" });
    * });
    * ```
    *
@@ -174,7 +174,7 @@ export class Producer {
    * With `whenDone`, another job is enqueued when all of these are done. Each result then has the id of
    * the `group`.
    *
-   * @throws as {@linkcode Producer.enqueue}. An `EnqueueError` says how many jobs were accepted.
+   * @throws as `jobs.enqueue`. An `EnqueueError` says how many jobs were accepted.
    */
   async enqueueMany<Input>(
     queue: QueueRef<Input>,
@@ -252,7 +252,8 @@ export class Producer {
 
   /**
    * Returns the job with this id, or undefined if it is not in the queue: it is unknown, cancelled, or done
-   * without `keepDone`.
+   * without `keepDone`. Its `state` is `"ready"`, `"delayed"`, `"held"` (running), `"dead"` (failed) or
+   * `"done"`.
    *
    * @throws {NotSupportedError} when the broker cannot find single jobs. So do the methods below.
    */
@@ -274,7 +275,7 @@ export class Producer {
    * Makes a delayed job or a dead letter ready now. Returns the state that the job was in, or undefined if it
    * was not found. For a run, this ends its sleeps and backoffs.
    *
-   * @throws {RunRefusedError} for a failed run that must not go on. See {@linkcode Producer.resume}.
+   * @throws {RunRefusedError} for a failed run that must not go on. See `jobs.resume`.
    */
   runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
     return this.#jobs.runNow(queue, id);
@@ -386,7 +387,7 @@ export class Producer {
   }
 
   /**
-   * Gives a value to a job's `waitFor(name)`. The job keeps it if it does not wait yet. Only the first
+   * Gives a value to `run.waitFor(name)`. The run keeps it if it does not wait yet. Only the first
    * signal of each name counts, so the call is safe to repeat.
    *
    * @param value any JSON of up to 64,000 characters. Default `true`.

@@ -155,7 +155,7 @@ function isAmbiguous(expression: string): boolean {
 /**
  * Returns a schedule with its body encoded.
  *
- * @throws as {@linkcode Producer.enqueue}, if its job cannot be enqueued.
+ * @throws as `jobs.enqueue`, if its job cannot be enqueued.
  */
 export async function toTemplate(
   target: EnqueueTarget,

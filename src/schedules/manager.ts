@@ -40,7 +40,7 @@ export class ScheduleManager {
    * Creates a schedule, or replaces the one with its name. Nothing happens if it is the same as before, so an
    * application can call this whenever it starts. A paused schedule stays paused.
    *
-   * @throws as `Producer.enqueue`, if its job cannot be enqueued.
+   * @throws as `jobs.enqueue`, if its job cannot be enqueued.
    */
   async set(schedule: Schedule): Promise<void> {
     const queue = await this.#open(schedule.queue);

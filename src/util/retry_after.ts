@@ -4,7 +4,7 @@
  *
  * @example
  * ```ts
- * if (response.status === 429) return job.retry({ delayMs: retryAfterMs(response), free: true });
+ * if (response.status === 429) return job.retry({ delay: retryAfterMs(response), free: true });
  * ```
  */
 export function retryAfterMs({ headers }: { readonly headers: Pick<Headers, "get"> }): number | undefined {

@@ -75,7 +75,7 @@ export type QueueEvent =
       readonly isFinal: boolean;
       readonly error: Error;
     }
-  /** The job's `expiresMs` passed before it could start, so it was dropped. */
+  /** The job's `expires` passed before it could start, so it was dropped. */
   | { readonly type: "expired"; readonly queue: string; readonly jobId: string }
   /** The broker reported new work. */
   | { readonly type: "woken"; readonly queue: string }
@@ -84,7 +84,7 @@ export type QueueEvent =
   /**
    * The event loop was blocked for `blockedMs` while this job ran, so its lease could not be renewed in time.
    * Another worker may have taken the job. Move the computation to a thread, split it into steps, or raise
-   * `leaseMs`.
+   * `lease`.
    */
   | {
       readonly type: "blocked";
@@ -99,7 +99,7 @@ export type QueueEvent =
 /** An event of a worker or a drain. In an app with partitions, it names its own. */
 export type EddyEvent = { readonly partition?: string } & (
   | QueueEvent
-  /** The worker is stopping. Nothing is claimed or started any more. Running handlers get `graceMs`. */
+  /** The worker is stopping. Nothing is claimed or started any more. Running handlers get `grace`. */
   | {
       readonly type: "stopping";
       readonly reason: string;

@@ -36,10 +36,10 @@ export interface RunningWorker {
   readonly definition: WorkerDefinition;
   /**
    * Stops gracefully. Nothing is claimed or started any more. Jobs that have not started are released, which
-   * uses no attempt. Running handlers get `graceMs`, then their aborted signal and `abortWaitMs`. Then the
+   * uses no attempt. Running handlers get `grace`, then their aborted signal and `abortWaitMs`. Then the
    * last verdicts are sent.
    *
-   * Takes at most `graceMs + abortWaitMs + settleWaitMs` and a second, and two more for `onError`. Later calls
+   * Takes at most `grace + abortWaitMs + settleWaitMs` and a second, and two more for `onError`. Later calls
    * resolve together with the first. The broker stays open.
    */
   stop(reason?: string): Promise<void>;

@@ -113,7 +113,7 @@ export function encodeMessage(id: string, name: string, value: unknown = true): 
   return new EncodedValue(encodeValue(value, what, Infinity, `Message "${name}"`));
 }
 
-/** See `Producer.send`. */
+/** See `jobs.send`. */
 export async function sendMessage(
   to: Recipient,
   id: string,

@@ -42,13 +42,12 @@ const BINDINGS = v.record(
 );
 
 /**
- * Enqueues to Cloudflare Queues, with a `Producer`. `createQueueHandler` runs the jobs.
+ * Enqueues to Cloudflare Queues, as the `broker` of `createJobs`. `createQueueHandler` runs the jobs.
  *
  * @example
  * ```ts
- * const broker = new CloudflareQueues({ emails: env.EMAILS });
- * const producer = new Producer({ broker, platform: workersPlatform({ ctx }) });
- * await producer.enqueue(emails, { to: "ada@example.com" });
+ * const jobs = createJobs({ broker: (env) => new CloudflareQueues({ emails: env.EMAILS }) });
+ * await jobs.enqueue(emails, { to: "ada@example.com" });
  * ```
  */
 export class CloudflareQueues implements Broker {

@@ -95,7 +95,7 @@ export interface GroupClient {
 /** Sends signals to jobs that wait for them. */
 export interface SignalClient {
   /**
-   * Makes the job's `waitFor(name)` return this value. Default true. If a response was lost, the result can
+   * Makes `run.waitFor(name)` return this value. Default true. If a response was lost, the result can
    * be `"repeated"` for the first call. An unknown job is an error with the code `"unknown-job"`.
    */
   signal<Input, Value = unknown>(
@@ -175,7 +175,7 @@ interface Call {
  * @example
  * ```ts
  * const client = createClient({ url: "https://jobs.example.com", token });
- * await client.enqueue("emails", { to: "ada@example.com" }, { delayMs: 60_000 });
+ * await client.enqueue("emails", { to: "ada@example.com" }, { delay: "1m" });
  * ```
  * @throws {TypeError} when an option cannot be used.
  */

@@ -1,6 +1,6 @@
 /**
- * The dashboard: a page that shows the queues, and changes them. Pass it to `createApp` or
- * `createWorkersHandler`.
+ * The dashboard: a page that shows the queues, and changes them. Pass it to `createApp`.
+ * `jobs.dashboard()` already includes it.
  *
  * @example
  * ```ts

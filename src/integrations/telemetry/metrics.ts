@@ -16,7 +16,7 @@ const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 
  *
  * @example
  * ```ts
- * const worker = await startWorker(definition, { broker, platform });
+ * const worker = await jobs.start();
  * measureWorker(worker);
  * ```
  */

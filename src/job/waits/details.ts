@@ -10,7 +10,7 @@ import type { WaitKind } from "../saved_waits.ts";
 import { parentOf } from "./answers.ts";
 import { usersSignals } from "./signal.ts";
 
-/** A call of `job.sleep`, `job.waitFor` or `job.invoke` that has not returned, or a step in its backoff. */
+/** A call of `sleep`, `waitFor` or `invoke` that has not returned, or a step in its backoff. */
 export interface JobWait {
   readonly kind: WaitKind;
   readonly name: string;

@@ -59,7 +59,7 @@ export function encodeSignal(id: string, name: string, value: unknown = true, is
 }
 
 /**
- * Sends a signal to a job of an open queue. See `Producer.signal`.
+ * Sends a signal to a job of an open queue. See `jobs.signal`.
  *
  * @param sentAt is set if the job is known to be a run.
  */

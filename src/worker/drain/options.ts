@@ -108,7 +108,7 @@ const DEPS = options({
   budget: v.optional(v.unknown()),
 });
 
-/** The default `maxWaitMs`. It ends before a cron that runs every minute starts the next drain. */
+/** The default `maxWait`. It ends before a cron that runs every minute starts the next drain. */
 const DEFAULT_WAIT_MS = 50_000;
 /** The processor time that Eddy plans for its own work on each job, in milliseconds. */
 const OWN_CPU_MS_PER_JOB = 0.2;
@@ -149,7 +149,7 @@ export interface HostOptions {
   readonly inJobContext?: InContext;
   /** True for a drain after a response. Default false. */
   readonly isBackground?: boolean;
-  /** The longest time to stay for a job that has begun to wait. See `lingering.ts`. Default `maxWaitMs`. */
+  /** The longest time to stay for a job that has begun to wait. See `lingering.ts`. Default `maxWait`. */
   readonly lingerMs?: number;
   /** Counts against the budget. The report's `ms` and `requests` include it. */
   readonly spent?: Spent;
