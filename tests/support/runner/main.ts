@@ -10,6 +10,7 @@ import { installPackages } from "../../../tools/install.ts";
 import { PACKAGES } from "../programs/packages.ts";
 import { program } from "../programs/program.ts";
 import { affectedBy, changedFiles } from "./changed.ts";
+import { reportCoverage } from "./coverage.ts";
 import { BROKERS, NEEDS, needsOf } from "./needs.ts";
 import { describePart, PARTS, printRecords, recordPart, stepsOfPart, testedCommit } from "./release.ts";
 import { printLeftOut, printResult, printSummary } from "./report.ts";
@@ -27,6 +28,7 @@ const HELP = `Usage: npm test -- [PART_OF_A_PATH ...] [flags]
   --shard I/N  Run only shard I of N. Each file is in exactly one shard
   --jobs N     Files that run at the same time. Default: enough to keep the cores busy
   --record     Write how long the files took to tests/support/runner/times.json
+  --coverage   Leave out the checks, and print which lines the files reach
   --list       Print the files and their needs, and run nothing`;
 
 const FLAGS = {
@@ -39,6 +41,7 @@ const FLAGS = {
   shard: { type: "string", default: "1/1" },
   jobs: { type: "string" },
   record: { type: "boolean" },
+  coverage: { type: "boolean" },
   list: { type: "boolean" },
   help: { type: "boolean" },
 } as const;
@@ -136,7 +139,8 @@ async function main(): Promise<void> {
     .sort()
     .map((name) => ({ name, needs: needsOf(name, readFileSync(name, "utf8")) }))
     .filter(({ needs }) => release || !needs.includes("release"));
-  const named = [...CHECKS, ...(flags.changed ? affectedBy(changedFiles(), files) : files)].filter(
+  const checks = flags.coverage ? [] : CHECKS;
+  const named = [...checks, ...(flags.changed ? affectedBy(changedFiles(), files) : files)].filter(
     ({ name }) => paths.length === 0 || paths.some((path) => name.includes(path)),
   );
   const chosen = named.filter((step) =>
@@ -148,6 +152,7 @@ async function main(): Promise<void> {
   if (flags.list) return console.log(steps.map(({ name, needs }) => [name, ...needs].join(" ")).join("\n"));
 
   installFor(steps);
+  if (flags.coverage) process.exit(await reportCoverage(steps, Number(jobs ?? availableParallelism())));
   const fits = jobs === undefined ? fitsCores : ({ length }: readonly Step[]) => length <= Number(jobs);
   const run = async (some: readonly Step[]): Promise<Result[]> => {
     const { solo = [], shared = [] } = Object.groupBy(longestFirst(some), ({ needs }) =>

@@ -14,7 +14,7 @@ function run(files: Record<string, string>, ...flags: string[]) {
 async function runWith(files: Record<string, string>, ...flags: string[]) {
   await using folder = await scratch();
   for (const [name, text] of Object.entries(files))
-    await Bun.write(folder.file(`tests/${name}.test.ts`), text);
+    await Bun.write(folder.file(name.endsWith(".js") ? `tests/${name}` : `tests/${name}.test.ts`), text);
   const command = [process.execPath, join(import.meta.dir, "main.ts"), ...flags];
   await using runner = new RunningCommand(command, { cwd: folder.path });
   return await runner.ended();
@@ -159,4 +159,24 @@ test.each([
   expect(await listed()).toBe(expected);
   await commit();
   expect(await listed()).toBe(expected);
+});
+
+test("a bare `bun test` stops before any test, and names the command", async () => {
+  await using bare = new RunningCommand([process.execPath, "test"], {
+    cwd: join(import.meta.dir, "../../.."),
+  });
+  const { code, err } = await bare.ended();
+  expect(err).toContain("Run `npm test`");
+  expect(err).not.toContain(".test.ts");
+  expect(code).toBe(1);
+});
+
+test("--coverage adds up what the files reach, and fails with a test", async () => {
+  const calls = (name: string) => `import { ${name} } from "../both.js"; test("calls", ${name});`;
+  const both = "export function a() {\n  Math.random();\n}\nexport function b() {\n  Math.random();\n}\n";
+  const files = { "both.js": both, "core/a": calls("a"), "core/b": calls("b") };
+  const { code, err } = await runWith(files, "--coverage");
+  expect(err).toMatch(/both\.js +\|[ \d.]+\| +100\.00/);
+  expect(code).toBe(0);
+  expect(await runWith({ "core/a": "throw 1;" }, "--coverage")).toMatchObject({ code: 1 });
 });

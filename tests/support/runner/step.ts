@@ -24,7 +24,7 @@ function hasRoomInMemory(): boolean {
 }
 
 /** These only end what hangs, so they leave room for a busy machine. */
-const TEST_TIMEOUT_MS = 180_000;
+export const TEST_TIMEOUT_MS = 180_000;
 const STEP_TIMEOUT_MS = 20 * 60_000;
 const LONG_STEP_TIMEOUT_MS = 4 * 3_600_000;
 
