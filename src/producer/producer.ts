@@ -547,8 +547,7 @@ export class Producer {
       if ("error" in sent) throw failure(queue.name, sent, done.length, chunk.length, jobs.length);
       const shown = sent.map((one, index) => (chunk[index]?.dedupe ? { ...one, id: shownId(one.id) } : one));
       done.push(...shown);
-      // Without a window, an id is meant to keep out duplicates while its job runs.
-      if (definition.dedupeWindowMs > 0) warnOfOwnSuccessor(queue.name, chunk, shown);
+      warnOfOwnSuccessor(queue.name, chunk, shown);
     }
     this.#jobs.enqueuedAt = this.#platform.now();
     return done;

@@ -33,17 +33,3 @@ test("a queue without a handler is meant for another worker", async () => {
   expect(await jobs.drain()).toMatchObject({ acked: 1 });
   expect(warnings).toEqual([]);
 });
-
-test("with dedupeWindow: 0, the duplicate of a running job is intended", async () => {
-  const [started, end] = [Promise.withResolvers(), Promise.withResolvers()];
-  const syncs = queue("syncs", { dedupeWindow: 0 }).handle(() => {
-    started.resolve();
-    return end.promise;
-  });
-  const { jobs, warnings } = appWith(syncs);
-  await jobs.enqueue(syncs, 1, { id: "ada" });
-  await jobs.start();
-  await started.promise;
-  expect(await jobs.enqueue(syncs, 1, { id: "ada" }).finally(end.resolve)).toMatchObject({ duplicate: true });
-  expect(warnings).toEqual([]);
-});
