@@ -22,6 +22,7 @@ import { brokerWarnings } from "../broker_warnings.ts";
 import { DRAIN_MS, type DrainOptions, type Host } from "../host.ts";
 import type { Settings, Variables } from "../options.ts";
 import { objectPrefix, variablesIn } from "../partition_options.ts";
+import { appLog } from "./app_log.ts";
 
 /** Cloudflare ends an invocation 30 seconds after its response. */
 const BACKGROUND_MS = 25_000;
@@ -60,6 +61,7 @@ export function workersHost(
   const options = {
     definition,
     plan,
+    log: appLog(settings, env),
     broker: (_: Variables, platform: Platform) => connect(settings, platform, connectUrl),
   };
   const invocations = new Serving(options);

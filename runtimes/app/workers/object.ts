@@ -21,6 +21,7 @@ import type { ObjectClass } from "../host.ts";
 import type { BaseJobs, JobsParts } from "../jobs.ts";
 import { objectPrefix, type Partitions, type Variables } from "../partition_options.ts";
 import { unservedQueueCheck } from "../unlisted_handlers.ts";
+import { appLog } from "./app_log.ts";
 import { drainingObject } from "./drains/object.ts";
 import { withSchedulesWhileUsed } from "./former_broker.ts";
 import { namespaceOf, type WorkersHost } from "./host.ts";
@@ -35,8 +36,9 @@ export function createQueueObject(jobs: BaseJobs): ObjectClass {
 }
 
 function keepingObject(jobs: BaseJobs): ObjectClass {
-  const { settings } = partsOf(jobs);
-  const options = { ...objectOptions(partsOf(jobs)), plan: settings.plan, budget: settings.budget };
+  const { settings, host } = partsOf(jobs);
+  const { plan, budget } = settings;
+  const options = { ...objectOptions(partsOf(jobs)), plan, budget, log: appLog(settings, host.env) };
   if (!settings.hasWorker) return queueObject(options);
   return warningObject(queueObject({ ...options, definition: settings.worker }), jobs.worker);
 }

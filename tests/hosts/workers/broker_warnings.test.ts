@@ -35,9 +35,27 @@ test.each([
       }
       expect((await workerd.json("/")).warnings).toEqual([expect.stringContaining(text)]);
       expect(printed).not.toContain(text);
+      await until("the app's log has the drains", async () => (await workerd.json("/")).drained === 2);
+      expect(printed).not.toContain("Drained");
     } finally {
       await workerd.stop();
     }
   },
   60_000,
 );
+
+test("an object's drain also finds the log of defineWorker", async () => {
+  const workerd = await Workerd.start({
+    entry: join(import.meta.dir, "broker_warnings_worker.ts"),
+    bindings: { EDDY_BROKER: nats.url, IN_WORKER: "1" },
+    objects: { EDDY_DRAINS: "EddyQueue" },
+    flags: ["nodejs_compat"],
+  });
+  try {
+    await workerd.json("/", { method: "POST" });
+    await until("the drain is logged", async () => (await workerd.json("/")).drained > 0);
+    expect(await workerd.json("/")).toMatchObject({ done: 1, drained: 1 });
+  } finally {
+    await workerd.stop();
+  }
+}, 60_000);

@@ -42,6 +42,10 @@ export class RoleDrains {
       ...drainOptions(host),
       definition,
       queues,
+      logsAs: {
+        partition: settings.partition,
+        ...(role?.queue && { queue: role.queue, object: role.index }),
+      },
       onElsewhere: (queue) => this.#passOn(queue),
       overflow: next.length > 0 ? { askOthers, isFirst: role?.index === 0 } : undefined,
       onLater: role?.index
@@ -88,12 +92,12 @@ export function drainOptions({
   options,
   env,
 }: WorkersHost): Omit<BrokerDrainsOptions, "definition"> {
-  const { plan, budget, log, onError } = settings;
+  const { plan, budget, onError } = settings;
   const invocations = new Invocations(options);
   return {
     plan,
     budget,
-    log,
+    log: invocations.log,
     onError,
     withBroker: (platform, drain) => invocations.withBroker(env, platform, drain),
   };
