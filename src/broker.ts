@@ -570,6 +570,8 @@ export interface MovedBatch {
 export interface PeekOptions {
   /** If false, bodies may be empty. Default true. */
   readonly withBodies?: boolean | undefined;
+  /** @internal The caller reads only this many bytes of each body, so the broker may leave out the rest. */
+  readonly bodyBytes?: number | undefined;
   /** Returns only jobs whose id, key or error contains this text. ASCII letters match in either case. */
   readonly search?: string | undefined;
   /** True if the caller wants only jobs whose whole key is `search`. The broker may leave out the others. */

@@ -37,6 +37,7 @@ import { BrokerRefusedError, lowerCase } from "../kit/core.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
+import { peekWithStarts } from "./body_starts.ts";
 import { ANY_JOB, type PostgresConnection } from "./connection.ts";
 import { schemaTooOld } from "./errors.ts";
 import { groupRow } from "./groups.ts";
@@ -212,12 +213,20 @@ export class PostgresQueue implements BrokerQueue {
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
-    const { search = "", newestFirst = false, withBodies = true } = options;
+    const { search = "", newestFirst = false, withBodies = true, bodyBytes } = options;
     // No job contains this character, and Postgres refuses it.
     if (search.includes("\0")) return [];
     const most = Math.min(limit, MAX_ROWS);
     const text = options.isKey && this.#connection.isBeforeVersion7 === false ? `\x01${search}\x01` : search;
     const args = { state, limit: most, search: lowerCase(text).toWellFormed(), newestFirst, withBodies };
+    if (bodyBytes !== undefined)
+      return await peekWithStarts(
+        this.#connection,
+        this.name,
+        args,
+        bodyBytes,
+        this.#settings.requestTimeoutMs,
+      );
     const { reply, bodies } = await this.#call<unknown>("peek", args);
     return readPeeked(reply, bodies);
   }

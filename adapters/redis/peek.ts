@@ -12,6 +12,8 @@ const SEARCH = { steps: 8, bytesPerStep: 1_500_000 } as const;
 const KEY_SEARCH_SCALE = 8;
 /** The most bytes that a step reads, if it does not return all of them. */
 const MAX_READ_BYTES = 4 * MAX_STEP_BYTES;
+/** Tells the script to cut no body. */
+const WHOLE = -1;
 
 const LEVELS = { high: 0, normal: 1, low: 2 } as const;
 
@@ -23,9 +25,12 @@ export async function peekJobs(
   run: ScriptCaller,
   state: JobState,
   limit: number,
-  { withBodies = true, newestFirst = false, search = "", isKey = false, inFewRequests }: PeekOptions,
+  options: PeekOptions,
   maxBytes: number,
 ): Promise<PeekedJob[]> {
+  const { withBodies = true, bodyBytes, newestFirst = false, search = "", isKey = false } = options;
+  // An escaped byte is stored as three, and base64 can be cut after every fourth.
+  const kept = withBodies ? (bodyBytes === undefined ? WHOLE : 4 * bodyBytes) : 0;
   const wanted = JSON.stringify((isKey ? search : lowerCase(search)).toWellFormed());
   const most = Math.min(Math.floor(limit), MAX_PEEKED);
   const width = state === "delayed" ? 2 : 1;
@@ -33,10 +38,10 @@ export async function peekJobs(
   let [skipped, stride, left, lastBytes, scale] = [0, 0, 1, 0, isKey ? KEY_SEARCH_SCALE : 1];
   while (left > 0 && found.length < most * width) {
     const missing = most - found.length / width;
-    const listedBytes = withBodies ? maxBytes : MAX_READ_BYTES;
+    const listedBytes = kept === WHOLE ? maxBytes : MAX_READ_BYTES;
     const readBytes = Math.min(search ? scale * SEARCH.bytesPerStep : listedBytes, MAX_READ_BYTES);
     const argsOf = (before: number): string[] =>
-      [state, missing, skipped + before, readBytes, withBodies, newestFirst, wanted, isKey, before === 0].map(
+      [state, missing, skipped + before, readBytes, kept, newestFirst, wanted, isKey, before === 0].map(
         String,
       );
     const useful = search ? scale * SEARCH.steps : Math.ceil(missing / stride);
@@ -52,7 +57,7 @@ export async function peekJobs(
       [skipped, stride, left, lastBytes] = [skipped + passed, passed, unseen, bytes];
       if (!isAsPlanned) break;
     }
-    if (inFewRequests) scale *= 2;
+    if (options.inFewRequests) scale *= 2;
   }
   return readPeeked(state, found.slice(0, most * width));
 }

@@ -48,17 +48,24 @@ export function peekJobs(
   tables: Tables,
   state: JobState,
   limit: number,
-  { withBodies = true, search = "" }: PeekOptions,
+  { withBodies = true, bodyBytes, search = "" }: PeekOptions,
   now: number,
 ): PeekedJob[] {
   return rowsInState(tables, state, limit, search, now).map((row) =>
-    peekedJobOf(tables, { state, row }, withBodies),
+    peekedJobOf(tables, { state, row }, withBodies, bodyBytes),
   );
 }
 
-/** Returns a row as users see it. Reads its body only if that is wanted. */
-export function peekedJobOf({ sql }: Tables, { state, row }: FoundRow, withBody: boolean): PeekedJob {
-  const body = () => (state === "done" ? sql.doneBody.get(Number(row.n)) : sql.body.get(Number(row.seq)));
+/** Returns a row as users see it. Reads only as much of its body as is wanted. */
+export function peekedJobOf(
+  { sql }: Tables,
+  { state, row }: FoundRow,
+  withBody: boolean,
+  bodyBytes?: number,
+): PeekedJob {
+  const [all, start, n] =
+    state === "done" ? [sql.doneBody, sql.doneBodyStart, row.n] : [sql.body, sql.bodyStart, row.seq];
+  const body = () => (bodyBytes === undefined ? all.get(Number(n)) : start.get(bodyBytes, Number(n)));
   const whole =
     state === "held" ? withAppended(sql, row) : state === "dead" ? sql.mailboxes.withSignals(row) : row;
   return peekedOf(whole, withBody ? body()?.body : "", state);

@@ -50,7 +50,7 @@ export async function searchJobs(
   read: Read,
   state: LongState,
   limit: number,
-  { search = "", newestFirst = false, withBodies = true, isKey }: PeekOptions,
+  { search = "", newestFirst = false, withBodies = true, bodyBytes, isKey }: PeekOptions,
 ): Promise<PeekedJob[]> {
   const found: PeekedJob[] = [];
   const ranges = await read(({ sql }, now) => rangesOf(sql, state, newestFirst, now));
@@ -62,7 +62,7 @@ export async function searchJobs(
         const end = border.get(queue, ...where, from, to, ROWS_PER_PART)?.place as Place | undefined;
         const part = isReversed ? [end ?? from, to] : [from, end ?? to];
         const rows = matching.all(queue, ...where, ...part, ...wantedOf(search, isKey), limit - found.length);
-        for (const row of rows) found.push(peekedJobOf(tables, { state, row }, withBodies));
+        for (const row of rows) found.push(peekedJobOf(tables, { state, row }, withBodies, bodyBytes));
         if (isReversed) to = end ?? from;
         else from = end ?? to;
         return end !== undefined;

@@ -338,6 +338,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     doneJob: plain(`SELECT ${LOOK_DONE} FROM eddy_done WHERE queue = ? AND id = ? AND until > ?`),
     forgetDone: plain("DELETE FROM eddy_done WHERE queue = ? AND id = ?"),
     doneBody: plain("SELECT body FROM eddy_done WHERE n = ?"),
+    doneBodyStart: plain("SELECT substr(body, 1, ?) AS body FROM eddy_done WHERE n = ?"),
     peekDone: plain(
       `SELECT ${LOOK_DONE} FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? AND until > ?
         AND ${matches(ID_AND_KEY)} ORDER BY place DESC LIMIT ?`,
@@ -371,6 +372,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     ),
     look: onJobs(`SELECT ${LOOK} FROM eddy_jobs WHERE seq = ?`),
     body: onJobs("SELECT body FROM eddy_jobs WHERE seq = ?"),
+    bodyStart: onJobs("SELECT substr(body, 1, ?) AS body FROM eddy_jobs WHERE seq = ?"),
     peekReady: select(LOOK, "eddy_ready", "level = ? AND state = 'ready'", "seq"),
     // Only `seq`, because SQLite sorts all waiting jobs.
     firstWaiting: seqs("eddy_turns", `turn = ${TURN_WAITING}`),

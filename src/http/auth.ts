@@ -6,6 +6,7 @@
 
 import type { Context, MiddlewareHandler } from "hono";
 import * as v from "valibot";
+import type { ShownBodies } from "../producer/body_start.ts";
 import { firstLines } from "../root_cause.ts";
 import { invalid, validateValue } from "../util/validate.ts";
 import { READ_METHODS, Refusal } from "./request.ts";
@@ -115,6 +116,14 @@ export function accessOf(c: Context): Access {
 /** Refuses callers who may only read. Bodies and results of jobs can be personal data. */
 export function assertFullAccess(c: Context): void {
   if (accessOf(c) === "read") throw readOnly("does not show the bodies and results of jobs");
+}
+
+/** Returns how much of a body these parameters ask for. Refuses any part to callers who may only read. */
+export function allowedBodies(c: Context, bodies: string, bodyStart: string): ShownBodies {
+  if (bodies === "false" && bodyStart === "false") return false;
+  assertFullAccess(c);
+  if (bodies === bodyStart) throw new Refusal(400, "invalid-option", "Use bodies or bodyStart, not both");
+  return bodies === "true" || "start";
 }
 
 function readOnly(limit: string): Refusal {

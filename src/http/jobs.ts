@@ -28,7 +28,7 @@ import {
   resumeRun,
   runJobNow,
 } from "../workflow/control.ts";
-import { accessOf, assertFullAccess } from "./auth.ts";
+import { accessOf, allowedBodies, assertFullAccess } from "./auth.ts";
 import { BOOLEAN_PARAMETER, supported } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
@@ -43,7 +43,11 @@ import {
   withTextDurations,
 } from "./request.ts";
 
-export const JOB_PARAMETERS = options({ bodies: BOOLEAN_PARAMETER, calls: BOOLEAN_PARAMETER });
+export const JOB_PARAMETERS = options({
+  bodies: BOOLEAN_PARAMETER,
+  bodyStart: BOOLEAN_PARAMETER,
+  calls: BOOLEAN_PARAMETER,
+});
 /** Servers and proxies cut connections that are silent for longer, and a Worker has 50 requests. */
 const MAX_WAIT_MS = 30_000;
 export const RESULT_PARAMETERS = options({
@@ -62,9 +66,8 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
   const targetOf = (c: Context): Promise<ControlTarget> => registry.target(c.req.param("queue") ?? "");
 
   routes.get(path, async (c) => {
-    const { bodies, calls } = parametersOf(c, JOB_PARAMETERS);
-    const withBody = bodies === "true";
-    if (withBody) assertFullAccess(c);
+    const { bodies, bodyStart, calls } = parametersOf(c, JOB_PARAMETERS);
+    const withBody = allowedBodies(c, bodies, bodyStart);
     const target = await targetOf(c);
     const job = await shownJob(target, await find(target, c), calls === "true");
     return c.json(shownWithBody(accessOf(c) === "full" ? job : withoutData(job), withBody));

@@ -15,6 +15,7 @@ import { ID, mustSupport } from "../job/enqueue/new_jobs.ts";
 import { limitedKeys, limitKey } from "../job/key_limits.ts";
 import { FOR_MS, pausedKeys, pauseKey, resumeKey } from "../job/paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
+import { peekedBodies } from "../producer/body_start.ts";
 import { PAGE_CURSOR } from "../producer/job_pages.ts";
 import { peekJobs } from "../producer/peek.ts";
 import { TROUBLES, type TroubledRuns, troubledRuns } from "../producer/problems.ts";
@@ -34,7 +35,7 @@ import {
 } from "../worker/history/activity.ts";
 import { MAX_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
 import type { RunningWorker } from "../worker/worker.ts";
-import { accessOf, assertFullAccess } from "./auth.ts";
+import { accessOf, allowedBodies } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
@@ -61,6 +62,7 @@ export const BOOLEAN_PARAMETER = v.optional(oneOf(["true", "false"]), "false");
 export const PEEK_PARAMETERS = options({
   limit: v.optional(wholeText(1, 1_000), "20"),
   bodies: BOOLEAN_PARAMETER,
+  bodyStart: BOOLEAN_PARAMETER,
   search: v.optional(v.string(), ""),
   newest: v.optional(oneOf(["true", "false"]), "false"),
   key: v.optional(ID),
@@ -208,11 +210,10 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   const peekPath = "/queues/:queue/:state{ready|delayed|running|failed|done|held|dead}";
   routes.get(peekPath, async (c) => {
     const state = JOB_STATES[c.req.param("state") as JobState];
-    const { limit, bodies, search, newest, key, cursor } = parametersOf(c, PEEK_PARAMETERS);
+    const { limit, bodies, bodyStart, search, newest, key, cursor } = parametersOf(c, PEEK_PARAMETERS);
     const target = await registry.target(c.req.param("queue") ?? "");
     const { queue } = target;
-    const withBodies = bodies === "true";
-    if (withBodies) assertFullAccess(c);
+    const withBodies = allowedBodies(c, bodies, bodyStart);
     if ((key ?? cursor) !== undefined) {
       if (search !== "" || newest === "true")
         throw new Refusal(400, "invalid-option", "Use key and cursor, or search and newest");
@@ -220,7 +221,11 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
       return c.json({ queue: queue.name, state, ...page });
     }
     const peek = supported(queue, "peek", queue.peek);
-    const found = await peekJobs(peek, state, limit, { withBodies, search, newestFirst: newest === "true" });
+    const found = await peekJobs(peek, state, limit, {
+      ...peekedBodies(withBodies),
+      search,
+      newestFirst: newest === "true",
+    });
     // Otherwise a reader could guess the hidden lines of an error, letter by letter.
     const isHit = searchFor(accessOf(c) === "read" ? search : "");
     const jobs = found.filter((job) => isHit({ ...job, error: job.error && firstLines(job.error) }));

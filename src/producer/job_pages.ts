@@ -11,6 +11,7 @@ import type { ControlTarget } from "../job/control_target.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { storedId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
+import { peekedBodies, type ShownBodies } from "./body_start.ts";
 import { able } from "./queue_control.ts";
 
 /** Each page reads those before it too, so pages end after this many jobs. */
@@ -24,7 +25,7 @@ export const PAGE_CURSOR = v.optional(
 interface JobQuery {
   readonly key?: string | undefined;
   readonly limit: number;
-  readonly withBodies: boolean;
+  readonly withBodies: ShownBodies;
   readonly cursor?: string | undefined;
 }
 
@@ -64,7 +65,11 @@ export async function firstJobs(
   if (key !== undefined) mustSupport(target.broker, "keys", "key", "for a search");
   const search = key && storedId(key);
   for (let asked = limit; ; asked *= 8) {
-    const jobs = await queue.peek(state, asked, { withBodies, search, isKey: search !== undefined });
+    const jobs = await queue.peek(state, asked, {
+      ...peekedBodies(withBodies),
+      search,
+      isKey: search !== undefined,
+    });
     const hits = jobs.filter((job) => (search === undefined || job.key === search) && isWanted(job));
     const distinct = [...new Map(hits.map((job) => [identityOf(job), job])).values()];
     if (distinct.length >= limit || jobs.length < asked) return distinct.slice(0, limit);

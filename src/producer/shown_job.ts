@@ -13,6 +13,7 @@ import { readSaved, sendersHeaders, triedOf } from "../job/saved.ts";
 import { type JobWait, waitingFor } from "../job/waits/details.ts";
 import { toBase64 } from "../util/base64.ts";
 import { type RunDetails, runOf } from "../workflow/journal/details.ts";
+import { bodyStart, type ShownBodies } from "./body_start.ts";
 import { pageOfJobs } from "./job_pages.ts";
 import { withShownIds } from "./peek.ts";
 import { detailsOf, type JobDetails, wholeDetailsOf } from "./single_jobs.ts";
@@ -68,6 +69,8 @@ export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" |
   readonly waitCount?: number;
   /** The milliseconds from a dead letter's first attempt to the end of its last, if it used up several. */
   readonly triedMs?: number | undefined;
+  /** Set if the caller asked for the start of each body. */
+  readonly bodyStart?: string;
   /** Set for a run that has begun. */
   readonly run?: RunDetails;
 }
@@ -76,7 +79,7 @@ export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" |
  * Returns a job as lists show it, with its body only if that was asked for. Its result and what its handler
  * saved may be long, so only the lookup of a single job returns them.
  */
-export function listedJob(peeked: PeekedJob, withBody: boolean): Record<string, unknown> {
+export function listedJob(peeked: PeekedJob, withBody: ShownBodies): Record<string, unknown> {
   const { result: _result, saved: _saved, signals: _signals, ...job } = peeked;
   const waits = waitingFor(peeked);
   const listed: ListedJob = waits
@@ -100,8 +103,9 @@ export async function listedPage(
 /** Returns a job's fields, with its body only if that was asked for. */
 export function shownWithBody(
   { body, ...rest }: { readonly body: RawBody },
-  withBody: boolean,
+  withBody: ShownBodies,
 ): Record<string, unknown> {
+  if (withBody === "start") return { ...rest, bodyStart: bodyStart(body) };
   return withBody ? { ...rest, ...bodyFields(body) } : rest;
 }
 

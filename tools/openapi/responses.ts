@@ -221,10 +221,14 @@ export const PROBLEMS = shape<QueueProblems>({
 interface ShownBody {
   readonly body?: string;
   readonly bodyBase64?: string;
+  readonly bodyStart?: string;
 }
 const body: Fields<ShownBody> = {
   body: v.optional(described(text, "The body, with `bodies=true`")),
   bodyBase64: v.optional(described(text, "The same for a body that is not text")),
+  bodyStart: v.optional(
+    described(text, "Up to 160 bytes of the body, for people to read, with `bodyStart=true`"),
+  ),
 };
 
 const JOB_REF = shape<JobRef>({ queue: text, id: text });
@@ -308,7 +312,7 @@ const RUN = shape<RunDetails>({
   ),
 });
 
-const job: Fields<Omit<ListedJob, "error" | "waitCount">> = {
+const job: Fields<Omit<ListedJob, "error" | "waitCount" | "bodyStart">> = {
   id: text,
   state: STATE,
   attempts: count,

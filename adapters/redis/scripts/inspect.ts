@@ -21,9 +21,10 @@ const MAX_SEEN = { keys: 3_000, errors: 500, others: 1_000 } as const;
 const MAX_SORTED = 500;
 
 /**
- * Arguments: generation; state; limit; how many jobs to skip; the most bytes to read, roughly; `true` for
- * bodies; `true` for the newest dead letters first; the text to search for in lower case, as JSON; `true` if
- * that is a key; `true` if the first job may exceed the reply; the most bytes of the reply.
+ * Arguments: generation; state; limit; how many jobs to skip; the most bytes to read, roughly; the bytes to
+ * keep of each stored body, or -1 for all; `true` for the newest dead letters first; the text to search for in
+ * lower case, as JSON; `true` if that is a key; `true` if the first job may exceed the reply; the most bytes
+ * of the reply.
  *
  * Reply: `ok`, the records, how many jobs were seen, how many are left, and the bytes of the records. If a
  * step ends for its bytes, it reports only one job as left. A delayed job is followed by its
@@ -38,7 +39,7 @@ export const PEEK = script(
   [ARRIVALS, APPENDED],
   lua`
 local where, limit, skip, most_bytes = arg(), tonumber(arg()), tonumber(arg()), tonumber(arg())
-local with_bodies, newest, wanted_json = arg() == 'true', arg() == 'true', arg()
+local body_bytes, newest, wanted_json = tonumber(arg()), arg() == 'true', arg()
 local wanted = cjson.decode(wanted_json)
 local searches = wanted ~= ''
 local is_key, shows_one, reply_bytes = arg() == 'true', arg() == 'true', tonumber(arg())
@@ -50,7 +51,11 @@ local function record_start(text)
   return (where == 'dead' or where == 'done') and (contains(text, '\n') or 0) + 1 or 1
 end
 
-local function without_body(text) return string.sub(text, 1, string.find(text, '\n', record_start(text), true) or 0) end
+-- A reply must be UTF-8, so the cut comes after a whole character.
+local function cut_body(text)
+  local last = (string.find(text, '\n', record_start(text), true) or 0) + body_bytes
+  return string.sub(text, 1, last + #string.match(string.sub(text, last + 1, last + 3), '^[\128-\191]*'))
+end
 
 local lowered, lowered_json = string.lower(wanted), string.lower(string.sub(wanted_json, 2, -2))
 local is_ascii = not string.find(wanted, '[\128-\255]')
@@ -81,7 +86,7 @@ local function has_room() return page.shown < limit and page.bytes < most_bytes 
 local function show(record, due)
   local text = attach(record, where == 'dead' and record_start(record))
   page.bytes = page.bytes + #text - #record
-  if not with_bodies then text = without_body(text) end
+  if body_bytes >= 0 then text = cut_body(text) end
   if page.sent + #text > reply_bytes and (page.shown > 0 or not shows_one) then return false end
   page.sent = page.sent + #text
   page.shown = page.shown + 1
