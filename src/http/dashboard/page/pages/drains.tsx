@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { JSX } from "preact";
+import { Fragment, type JSX } from "preact";
 import { DRAIN_ENDS, outcomesOf } from "../../../../worker/drain/report_words.ts";
+import { MAX_DRAINS } from "../../../../worker/history/entries.ts";
 import type { DrainReport } from "../api.ts";
 import type { Board } from "../board.ts";
 import { average, clock, counted, duration, fromNow, isoTime } from "../format.ts";
@@ -18,8 +19,8 @@ export function DrainsPage({ board }: { readonly board: Board }): JSX.Element {
     <>
       <h1 tabIndex={-1}>Drains</h1>
       <p class="intro">
-        A drain runs jobs until its queues are empty or its budget is used up. A run of a workflow counts
-        again after each wait.
+        A drain runs jobs until its queues are empty or its budget is used up. A cron starts a new one each
+        time. Each Durable Object has drains of its own, which go on while any of its queues has work.
       </p>
       <LastDrainLine drain={lastDrain} />
       {notKeptBy !== undefined ? (
@@ -27,12 +28,37 @@ export function DrainsPage({ board }: { readonly board: Board }): JSX.Element {
       ) : (
         drains.length === 0 && <p class="empty">No drain with jobs has been recorded yet.</p>
       )}
+      {drains.length > 0 && <Figures />}
       <ol class="drains">
         {drains.map(({ id, at, report }) => (
           <Drain key={id ?? at} at={at} longestMs={longestMs} {...report} />
         ))}
       </ol>
     </>
+  );
+}
+
+const FIGURES = {
+  Rows: `The last ${MAX_DRAINS} drains. Those without jobs are usually left out. A drain that still goes on may be missing, or show only the queues that it has emptied so far.`,
+  Jobs: "Each start of a job. A retry counts again, and so does a run of a workflow after each wait.",
+  Time: "From the drain's start to the end of its last job, with the waits between jobs. It sets the length of the bar, whose colours show how the jobs ended.",
+  Requests:
+    "Those to the broker in that time, including polls that found nothing. Later upkeep may be missing. On Workers, the handlers' fetch calls count too. An object's drain can span many invocations, and so exceed the limit of one.",
+};
+
+function Figures() {
+  return (
+    <details class="drain-figures">
+      <summary>What the figures mean</summary>
+      <dl>
+        {Object.entries(FIGURES).map(([name, meaning]) => (
+          <Fragment key={name}>
+            <dt>{name}</dt>
+            <dd>{meaning}</dd>
+          </Fragment>
+        ))}
+      </dl>
+    </details>
   );
 }
 

@@ -8,6 +8,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
 import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { searchFor } from "../../../../util/search.ts";
+import { useCanChange } from "../access.ts";
 import { call, type Queue, queuePath, usePolled } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { linkTo, queryOf } from "../route.ts";
@@ -29,11 +30,23 @@ interface Found {
 }
 
 /** Returns the jobs of a queue that fit, by state. */
-async function findIn({ queue, sizes }: Queue, search: string, signal: AbortSignal): Promise<Found[]> {
+async function findIn(
+  { queue, sizes }: Queue,
+  search: string,
+  bodyStart: string,
+  signal: AbortSignal,
+): Promise<Found[]> {
   const get = <T,>(path: string) => call<T>("GET", path, undefined, signal);
-  const byId = get<ListedJob>(queuePath(queue, "jobs", search)).catch(() => undefined);
+  const byId = get<ListedJob>(queuePath(queue, "jobs", search) + queryOf({ bodyStart })).catch(
+    () => undefined,
+  );
   const inState = async (state: JobState): Promise<Found> => {
-    const query = queryOf({ search, limit: MOST + 1, newest: state === "dead" ? "true" : undefined });
+    const query = queryOf({
+      search,
+      bodyStart,
+      limit: MOST + 1,
+      newest: state === "dead" ? "true" : undefined,
+    });
     const isEmpty = state !== "done" && sizes?.[state] === 0;
     const { jobs = [], error }: Partial<Found> = isEmpty
       ? {}
@@ -69,16 +82,17 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
     .filter(({ error }) => searchFor(text)({ error }));
   const runs = { tag: tag.data?.runs ?? [], key: key.data?.runs ?? [] };
   const [all, setAll] = useState<readonly Found[]>();
+  const bodyStart = String(useCanChange());
   // A new size of a queue starts no new search.
   useEffect(() => {
     const ending = new AbortController();
     const search = async () => {
-      const found = await Promise.all(queues.map((queue) => findIn(queue, text, ending.signal)));
+      const found = await Promise.all(queues.map((queue) => findIn(queue, text, bodyStart, ending.signal)));
       if (!ending.signal.aborted) setAll(found.flat());
     };
     void search();
     return () => ending.abort();
-  }, []);
+  }, [bodyStart]);
   const isRun = (queue: string, job: ListedJob) =>
     job.key === text && runs.key.some((run) => run.queue === queue);
   const found = (all ?? [])

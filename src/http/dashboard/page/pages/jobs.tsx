@@ -60,7 +60,7 @@ export function canRedrive({ run }: ListedJob): boolean {
 export function JobList({ queue, state, search, total, onJobs }: JobListProps): JSX.Element {
   const [step, setStep] = useState(0);
   const limit = STEPS[step] ?? 1_000;
-  const parameters = new URLSearchParams({ limit: String(limit) });
+  const parameters = new URLSearchParams({ limit: String(limit), bodyStart: String(useCanChange()) });
   if (search !== "") parameters.set("search", search);
   if (state === "dead") parameters.set("newest", "true");
   const { data, error } = usePolled<{ jobs: readonly ListedJob[] }>(
@@ -162,7 +162,7 @@ export function LastFailures({
   readonly total: number;
 }): JSX.Element {
   const { data } = usePolled<{ jobs: readonly ListedJob[] }>(
-    `${queuePath(queue, "dead")}?limit=${LAST_FAILURES}&newest=true`,
+    `${queuePath(queue, "dead")}?limit=${LAST_FAILURES}&newest=true&bodyStart=${useCanChange()}`,
     FAILURES_POLL_MS,
   );
   return (
@@ -249,7 +249,7 @@ function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
 
 /** A job in a list, as a link to its page. */
 export function JobLine({ queue, job }: { readonly queue: string; readonly job: ListedJob }): JSX.Element {
-  const { id, error, attempts, key, priority, waitCount = 0 } = job;
+  const { id, error, attempts, key, priority, bodyStart, waitCount = 0 } = job;
   const wait = job.waitingFor?.[0];
   return (
     <a class="job" href={linkTo(["queues", queue, "jobs", id])}>
@@ -270,6 +270,7 @@ export function JobLine({ queue, job }: { readonly queue: string; readonly job: 
         {attempts > 0 && !job.run && !wait && <span>{attemptsText(job)}</span>}
       </span>
       <Moment {...job} />
+      {bodyStart && <code class="body-start">{visible(bodyStart)}</code>}
     </a>
   );
 }

@@ -26,6 +26,7 @@ import { ClaimPicture } from "../parts/claim.tsx";
 import { Diagnosis, LastDrainLine } from "../parts/diagnosis.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Keys } from "../parts/keys.tsx";
+import { NoHistory } from "../parts/no_history.tsx";
 import { Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
@@ -167,7 +168,8 @@ function JobActions({ queue, state, search, jobs }: JobActionsProps) {
 
 type OverviewProps = Pick<QueuePageProps, "board" | "queue" | "range">;
 
-function Overview({ board: { history }, queue, range }: OverviewProps) {
+function Overview({ board, queue, range }: OverviewProps) {
+  const { history } = board;
   const { queue: name, stats, rates, sizes, diagnosis, oldestMs, waitedMs, jobMs, history: own } = queue;
   const time = { from: history?.from ?? 0, stepMs: history?.stepMs ?? 60_000, steps: range.minutes };
   const ratio = (title: string, label: string, values: ReturnType<typeof quotient>) => (
@@ -181,9 +183,8 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
   return (
     <>
       <Diagnosis diagnosis={diagnosis} />
-      {stats === null && own === undefined ? (
-        <p class="empty">No worker runs beside this page, so there are no times and rates.</p>
-      ) : (
+      <NoHistory {...board} />
+      {(stats !== null || own !== undefined) && (
         <Totals
           figures={[
             ["Done per minute", rates && average(rates.done)],

@@ -8,6 +8,7 @@ import { useState } from "preact/hooks";
 import { type Board, type BoardQueue, failedAttempts, requestsPerJob, summed } from "../board.ts";
 import { average, count, duration } from "../format.ts";
 import { Chart, Range, type RangeProps, Spark } from "../parts/chart.tsx";
+import { NoHistory } from "../parts/no_history.tsx";
 import { ProblemList } from "../parts/problems.tsx";
 import { SearchField } from "../parts/search_field.tsx";
 import { type Figure, Totals } from "../parts/totals.tsx";
@@ -30,6 +31,7 @@ export function QueuesPage({ board, range, isStale }: QueuesPageProps): JSX.Elem
         <Totals figures={figuresOf(board)} />
         {history !== undefined && <Range {...range} />}
       </div>
+      <NoHistory {...board} />
       {history !== undefined && (
         <Chart
           title="Jobs per minute"
@@ -62,12 +64,16 @@ function figuresOf({ queues, history }: Board): readonly Figure[] {
     queues.reduce((total, queue) => total + (of(queue) ?? 0), 0);
   const hasRates = queues.some(({ rates }) => rates !== undefined);
   const perJob = requestsPerJob(history?.queues ?? []);
-  return [
-    ["Done per minute", hasRates ? average(sum(({ rates }) => rates?.done)) : undefined],
+  const counts: readonly Figure[] = [
     ["Ready", count(sum(({ sizes }) => sizes?.ready))],
     ["Running", count(sum(runningOf))],
     [STATE_NAMES.delayed, count(sum(({ sizes }) => sizes?.delayed))],
     ["Failed", count(sum(({ sizes }) => sizes?.dead))],
+  ];
+  if (history === undefined) return counts;
+  return [
+    ["Done per minute", hasRates ? average(sum(({ rates }) => rates?.done)) : undefined],
+    ...counts,
     ["Requests per job", perJob === undefined ? undefined : average(perJob)],
   ];
 }
