@@ -90,7 +90,7 @@ describe.each([
     expect(await broker.requests()).toBe(requests);
     const sends = broker === nats ? "WebSocket" : "fetch";
     expect(await runsOneJob(isolate)).toEqual(
-      expect.arrayContaining(["schema", "headers", "context", "on", "console", "setTimeout", sends]),
+      expect.arrayContaining(["schema", "headers", "context", "on", "log", "setTimeout", sends]),
     );
   });
 
