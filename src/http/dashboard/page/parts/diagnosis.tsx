@@ -11,9 +11,11 @@ import { linkTo } from "../route.ts";
 
 /** Queues with the same diagnosis share one box. */
 export function Diagnoses({ queues }: { readonly queues: readonly Queue[] }): JSX.Element {
-  const groups = new Map<string | undefined, Queue[]>();
-  for (const one of queues)
-    groups.set(one.diagnosis?.message, [...(groups.get(one.diagnosis?.message) ?? []), one]);
+  const groups = new Map<string, Queue[]>();
+  for (const one of queues) {
+    const words = `${one.diagnosis?.message} ${one.diagnosis?.fix}`;
+    groups.set(words, [...(groups.get(words) ?? []), one]);
+  }
   return (
     <>
       {[...groups.values()].map((group) => (
