@@ -73,7 +73,7 @@ export interface EnqueueOptions {
    * @deprecated Use `expires`.
    */
   readonly expiresMs?: number | undefined;
-  /** Default `"normal"`. */
+  /** Default `"normal"`. It does not let a job pass the earlier jobs of its own `key`. */
   readonly priority?: Priority | undefined;
   /** Travel with the job. Lower-case names, printable ASCII values. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
