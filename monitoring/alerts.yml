@@ -22,6 +22,15 @@ groups:
           summary: "{{ $labels.instance }} cannot reach its broker"
           description: No job can be enqueued or started there. The worker goes on when the broker is back.
 
+      - alert: EddyUnreadableQueue
+        expr: max by (job, queue) (eddy_queue_unreadable) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Queue {{ $labels.queue }} cannot be read"
+          description: The broker is up. The dashboard shows the queue's error.
+
       - alert: EddyOmittedQueues
         expr: eddy_omitted_queues > 0
         for: 5m

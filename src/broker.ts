@@ -126,8 +126,9 @@ export interface Broker extends SurveyMethods {
    * cannot list them.
    *
    * @param requestTimeoutMs the longest time that one request may take, in milliseconds.
+   * @param maxRequests a broker that has to search among other data rejects after this many requests.
    */
-  queues?(requestTimeoutMs: number): Promise<readonly string[]>;
+  queues?(requestTimeoutMs: number, maxRequests?: number): Promise<readonly string[]>;
   /**
    * Returns a broker that sends everything within a transaction that the caller has begun, and will commit or
    * roll back. Left out if the broker has no such transactions.

@@ -7,7 +7,7 @@ import type {
   SurveyedQueue,
 } from "../../src/broker.ts";
 import { checkedQueue, closedError } from "../kit/checked_queue.ts";
-import type { Diagnostics } from "../kit/core.ts";
+import { BrokerError, type Diagnostics } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import { registerWarnings } from "../kit/warnings.ts";
 import type { RedisConnection } from "./connection.ts";
@@ -50,8 +50,8 @@ export abstract class BaseRedisBroker implements Broker {
     return checkedQueue(this, name, settings, () => new RedisQueue(name, settings, this.#connection));
   }
 
-  queues(requestTimeoutMs: number): Promise<readonly string[]> {
-    return listQueues(this.#connection, requestTimeoutMs);
+  queues(requestTimeoutMs: number, maxRequests: number = Infinity): Promise<readonly string[]> {
+    return listQueues(this.#connection, requestTimeoutMs, maxRequests);
   }
 
   survey(queues: readonly SurveyedQueue[], requestTimeoutMs: number): Promise<readonly QueueOutlook[]> {
@@ -75,17 +75,23 @@ export abstract class BaseRedisBroker implements Broker {
 const KEYS_AT_ONCE = 10_000;
 
 /** Returns the names of all queues with the connection's prefix. Looks at every key of the database. */
-async function listQueues(connection: RedisConnection, timeoutMs: number): Promise<readonly string[]> {
+async function listQueues(
+  connection: RedisConnection,
+  timeoutMs: number,
+  maxRequests: number,
+): Promise<readonly string[]> {
   if (connection.isClosed) throw closedError("redis", "list queues");
   const client = connection.client(timeoutMs);
   const [start, end] = [`${connection.options.prefix}:{`, "}:queue"];
   const names = new Set<string>();
   let cursor = "0";
-  do {
+  for (let sent = 0; sent < maxRequests; sent++) {
     const scan = ["SCAN", cursor, "MATCH", `${start}*${end}`, "COUNT", String(KEYS_AT_ONCE)] as const;
     const [next, keys] = (await client.command("list queues", ...scan)) as [unknown, readonly string[]];
     for (const key of keys) names.add(key.slice(start.length, -end.length));
     cursor = String(next);
-  } while (cursor !== "0");
-  return [...names].sort();
+    if (cursor === "0") return [...names].sort();
+  }
+  const message = `Cannot list queues: Redis has too many keys to search in ${maxRequests} requests. Run eddy doctor with --broker, which has no such limit`;
+  throw new BrokerError("redis", "list queues", message, { unchanged: true });
 }

@@ -11,6 +11,7 @@ import { InvalidOptionError } from "../../src/errors.ts";
 import { type AppOptions, createInvocationApp } from "../../src/http/app.ts";
 import { isToken } from "../../src/http/auth.ts";
 import { DrainLock } from "../../src/http/drain.ts";
+import type { SearchCache } from "../../src/http/other_queues.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform } from "../../src/platform.ts";
 import { definitionOf } from "./definition.ts";
@@ -54,6 +55,7 @@ export function httpApi<Env>(
   // Shared by all invocations in this isolate.
   const drainLock = new DrainLock();
   const healthCache = new HealthCache();
+  const searches: SearchCache = {};
 
   const serve = async (request: Request, env: Env, platform: Platform): Promise<Response> => {
     const token = options.token?.(env);
@@ -63,7 +65,7 @@ export function httpApi<Env>(
       return closed(options.token === undefined ? "none" : token ? "unusable" : "unset", log);
     const readToken = health ? undefined : options.readToken?.(env);
     const withApp = async (broker: Broker) => {
-      const { fetch } = createInvocationApp({
+      const appOptions = {
         ...options.http,
         definition: definitionOf(options.definition, env),
         broker,
@@ -74,8 +76,8 @@ export function httpApi<Env>(
         drainLock,
         log,
         ...(options.dashboard === undefined ? {} : { dashboard: options.dashboard }),
-      });
-      const response = await fetch(request);
+      };
+      const response = await createInvocationApp(appOptions, searches).fetch(request);
       if (mayHaveChanged(request, response))
         changed?.(ONE_QUEUE.exec(getPath(request))?.[1]?.replace(/%3a/gi, ":"));
       if (mayHaveBroughtWork(request, response)) platform.keepAlive(invocations.pokeConsumer(env));

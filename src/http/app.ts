@@ -10,6 +10,7 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { type Broker, supports } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
+import { shownReason } from "../errors.ts";
 import type { StreamSigner } from "../job/streams/token.ts";
 import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
@@ -40,8 +41,8 @@ import { jobRoutes } from "./jobs.ts";
 import { joinedHistory } from "./joined_history.ts";
 import { METRICS_TYPE, metricsOf, ownMetricsOf } from "./monitoring.ts";
 import { moveRoute } from "./move.ts";
+import type { SearchCache } from "./other_queues.ts";
 import { problemRoute } from "./problems.ts";
-import { ProcessRegistry } from "./process_registry.ts";
 import { queueRoutes } from "./queues.ts";
 import { QueueRegistry } from "./registry.ts";
 import { answerErrors, assertNoParameters, READ_METHODS, refuseOtherMethods } from "./request.ts";
@@ -119,7 +120,8 @@ export function createApp(options: AppOptions): Hono {
   const { broker, platform, worker } = checked;
   const { definition } = options;
   const guarded = guard(checked);
-  const registry = new ProcessRegistry(definition, broker, platform, worker);
+  const registry = new QueueRegistry(definition, broker, platform);
+  worker?.done.catch((error: unknown) => (registry.workerError = shownReason(error)));
   const drains = new PastDrains();
   const history = worker && new WorkerHistory({ worker, broker, platform });
   const health = new Health(registry, platform, worker && watchWorker(worker));
@@ -145,10 +147,13 @@ export function createApp(options: AppOptions): Hono {
 /**
  * Creates the app for one invocation with a limit of requests. Its bundle has no {@linkcode ProcessParts}.
  */
-export function createInvocationApp(options: Omit<AppOptions, "worker" | "requireToken">): Hono {
+export function createInvocationApp(
+  options: Omit<AppOptions, "worker" | "requireToken">,
+  searches: SearchCache,
+): Hono {
   const checked = validate(APP, { ...options, requireToken: true }, "for the HTTP app");
   const { broker, platform } = checked;
-  const registry = new QueueRegistry(options.definition, broker, platform);
+  const registry = new QueueRegistry(options.definition, broker, platform, searches);
   return assemble(checked, options.definition, {
     guarded: tokenGuard(checked),
     registry,

@@ -13,7 +13,7 @@ import { COUNTS, type Counts, named } from "../worker/history/entries.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import type { Histogram } from "./histogram.ts";
 import type { QueueHistograms, WorkerHistory } from "./history.ts";
-import { type QueueReports, reportQueues } from "./queues.ts";
+import { type QueueReports, reportQueues } from "./queue_reports.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { Refusal } from "./request.ts";
 
@@ -49,14 +49,16 @@ export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise
   const { broker, platform, ownMetrics } = options;
   const sizes = new Map<string, QueueSizes>();
   let ofAllWorkers: readonly string[] = [];
+  const unreadable: Sample[] = [];
   let isBrokerUp = true;
   let omitted: number | undefined;
   try {
-    const reports = await reportQueues(options, selectShard(shard));
+    const reports = await reportQueues(options, { isSelected: selectShard(shard) });
     ofAllWorkers = historyMetrics(reports);
     if (reports.omitted > 0) omitted = reports.omitted;
     for (const report of reports.queues) {
       if (report.sizes !== null) sizes.set(report.queue, report.sizes);
+      unreadable.push([{ queue: report.queue }, report.error === undefined ? 0 : 1]);
     }
   } catch (error) {
     if (!(error instanceof BrokerError)) throw error;
@@ -66,6 +68,12 @@ export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise
     ...(ownMetrics?.() ?? []),
     ...queueMetrics([...sizes], supports(broker, "keys"), platform.wallNow()),
     ...ofAllWorkers,
+    ...metric(
+      "eddy_queue_unreadable",
+      "gauge",
+      "1 if the broker is up, but the queue cannot be read",
+      unreadable,
+    ),
     ...metric(
       "eddy_omitted_queues",
       "gauge",
@@ -243,8 +251,10 @@ function historyMetrics({ queues, stored, judged }: QueueReports): readonly stri
       "eddy_queue_runs",
       "gauge",
       "Runs that retry a step, are blocked, or have left work not undone, up to 1,000",
-      queues.flatMap(({ queue, runs }) =>
-        TROUBLES.map((kind): Sample => [{ queue, state: snakeCase(kind) }, runs?.[kind] ?? 0]),
+      queues.flatMap(({ queue, runs, error }) =>
+        TROUBLES.map(
+          (kind): Sample => [{ queue, state: snakeCase(kind) }, error ? undefined : (runs?.[kind] ?? 0)],
+        ),
       ),
     ),
     ...metric(

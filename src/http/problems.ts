@@ -7,7 +7,7 @@ import { Hono } from "hono/tiny";
 import { supports } from "../broker.ts";
 import { type Problems, problemsOf, whyNoWrites } from "../producer/problems.ts";
 import { readQueue } from "../worker/history/activity.ts";
-import type { QueueRouteOptions } from "./queues.ts";
+import type { QueueRouteOptions } from "./queue_reports.ts";
 import { assertNoParameters, READ_METHODS, refuseOtherMethods } from "./request.ts";
 
 /** Work that has waited for this long may wait because the store refuses writes. In milliseconds. */

@@ -6,7 +6,7 @@
 
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import type { BrokerQueue, JobState, QueueSizes } from "../broker.ts";
+import type { BrokerQueue, JobState } from "../broker.ts";
 import { LIMIT_DURATIONS } from "../define/handler_durations.ts";
 import { KEY_LIMIT, LIMITS } from "../define/options.ts";
 import { BrokerError, InvalidOptionError, NotSupportedError } from "../errors.ts";
@@ -18,26 +18,15 @@ import type { Platform } from "../platform.ts";
 import { peekedBodies } from "../producer/body_start.ts";
 import { PAGE_CURSOR } from "../producer/job_pages.ts";
 import { peekJobs } from "../producer/peek.ts";
-import { TROUBLES, type TroubledRuns, troubledRuns } from "../producer/problems.ts";
 import { CLEARED_STATE, clearQueue, countJobs, JOB_STATES, pauseQueue } from "../producer/queue_control.ts";
 import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../producer/redrive.ts";
 import { listedJob, listedPage } from "../producer/shown_job.ts";
 import { firstLines } from "../root_cause.ts";
 import { searchFor } from "../util/search.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
-import { diagnoseQueues, type QueueCondition } from "../worker/diagnosis/diagnose_queues.ts";
-import type { QueueStats } from "../worker/events.ts";
-import {
-  activityOf,
-  type QueueActivity,
-  type QueueReading,
-  suspicionsOf,
-} from "../worker/history/activity.ts";
-import { MAX_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
-import type { RunningWorker } from "../worker/worker.ts";
+import { MAX_MINUTES } from "../worker/history/entries.ts";
 import { accessOf, allowedBodies } from "./auth.ts";
-import type { WorkerHistory } from "./history.ts";
-import type { QueueRegistry } from "./registry.ts";
+import { type QueueRouteOptions, reportQueues } from "./queue_reports.ts";
 import {
   assertNoParameters,
   brokerRefusal,
@@ -49,12 +38,12 @@ import {
   refuseOtherMethods,
   withDurations,
 } from "./request.ts";
-import { readWithinLimit } from "./request_limit.ts";
 import type { ReportHistory } from "./stored_history.ts";
 
 export const QUEUES_PARAMETERS = options({
   cursor: v.optional(wholeText(0), "0"),
   minutes: v.optional(wholeText(1, MAX_MINUTES)),
+  undeclared: v.optional(oneOf(["true", "false"]), "true"),
   runs: v.optional(oneOf(["true", "false"]), "true"),
 });
 /** A parameter that is false unless it is given, such as `bodies`. */
@@ -89,114 +78,26 @@ export const RESUME_OPTIONS = options({ key: v.optional(ID) });
 export const KEY_LIMIT_OPTIONS = options({ key: ID, ...KEY_LIMIT });
 const IN_BODY = "Options are JSON in the request's body";
 
-export interface QueueRouteOptions {
-  readonly registry: QueueRegistry;
-  readonly platform: Platform;
-  readonly worker: RunningWorker | undefined;
-  /** Remembers the sizes. */
-  readonly history: WorkerHistory | undefined;
-}
-
-/** One queue in the answer of `GET /v1/queues`. */
-export interface QueueReport extends QueueCondition {
-  readonly queue: string;
-  /** Set if the worker does not declare the queue. Its sizes may be a minute old. */
-  readonly declared?: false;
-  /** `null` if the broker cannot count jobs. */
-  readonly sizes: QueueSizes | null;
-  /** `null` if no worker runs beside the app. */
-  readonly stats: QueueStats | null;
-  /** The work of all workers. Left out if the store has no history of the queue, and no warning. */
-  readonly activity?: QueueActivity;
-  /** Left out if no run needs attention. */
-  readonly runs?: TroubledRuns;
-}
-
-export interface QueueReports {
-  readonly queues: readonly QueueReport[];
-  /** The histories in the store, by queue. */
-  readonly stored: ReadonlyMap<string, StoredHistory>;
-  /** The queues whose broker can tell if they are drained. */
-  readonly judged: ReadonlySet<string>;
-  /** The number of selected queues, at the end of the list, for which the invocation had no request left. */
-  readonly omitted: number;
-}
-
-/**
- * Returns the sizes and counters of the worker's queues, and the sizes of the broker's others.
- *
- * @param isSelected selects queues by their index in the whole list.
- */
-export async function reportQueues(
-  { registry, platform, worker, history }: QueueRouteOptions,
-  isSelected: (index: number) => boolean,
-  countsRuns = true,
-): Promise<QueueReports> {
-  const stats = worker?.stats() ?? [];
-  const { names } = registry;
-  const selected = names.filter((_, index) => isSelected(index));
-  const runsOf = async (name: string, reading: QueueReading): Promise<Pick<QueueReport, "runs">> => {
-    const own = stats.find(({ queue }) => queue === name);
-    const isSuspected = suspicionsOf(registry.showsHistory ? reading : { sizes: null }, own);
-    // Opening a queue may take a request.
-    if (!countsRuns || !TROUBLES.some(isSuspected)) return {};
-    return await troubledRuns(await registry.target(name), reading.sizes, isSuspected);
-  };
-  const declared = readWithinLimit(platform, selected, async (name) => {
-    const reading = await registry.read(name);
-    return { name, ...reading, ...(await runsOf(name, reading)) };
-  });
-  const [readings, others] = await Promise.all([declared, registry.others()]);
-  const conditions = await diagnoseQueues(
-    registry.app,
-    new Map<string, QueueReading>([
-      ...readings.map((one) => [one.name, one] as const),
-      ...others.map((one) => [one.queue.name, one] as const),
-    ]),
-  );
-  const stored = new Map<string, StoredHistory>();
-  const judged = new Set<string>();
-  const reportOf = (queue: string, reading: QueueReading & Pick<QueueReport, "runs">): QueueReport => {
-    const { sizes, runs } = reading;
-    if (sizes !== null) history?.sized(queue, sizes);
-    const report = {
-      queue,
-      sizes,
-      stats: stats.find((one) => one.queue === queue) ?? null,
-      ...(runs && { runs }),
-      ...conditions.get(queue),
-    };
-    if (reading.lastAt === undefined || !registry.showsHistory) return report;
-    judged.add(queue);
-    if (reading.stored !== undefined) stored.set(queue, reading.stored);
-    return { ...report, ...activityOf(reading, platform.wallNow()) };
-  };
-  const own = readings.map((one) => reportOf(one.name, one));
-  const known = await Promise.all(
-    others
-      .filter((_, index) => isSelected(names.length + index))
-      .map(async (one): Promise<QueueReport> => {
-        const { name } = one.queue;
-        return { ...reportOf(name, { ...one, ...(await runsOf(name, one)) }), declared: false };
-      }),
-  );
-  return { queues: [...own, ...known], stored, judged, omitted: selected.length - own.length };
-}
-
 /** Returns the routes for queues and their jobs. */
 export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: ReportHistory): Hono {
   const { registry, platform } = routeOptions;
   const routes = new Hono();
 
   routes.get("/queues", async (c) => {
-    const { cursor, minutes, runs } = parametersOf(c, QUEUES_PARAMETERS);
-    const { queues, stored, omitted } = await reportQueues(
-      routeOptions,
-      (index) => index >= cursor,
-      runs === "true",
-    );
+    const { cursor, minutes, runs, undeclared } = parametersOf(c, QUEUES_PARAMETERS);
+    const { queues, stored, next, searched, searchError } = await reportQueues(routeOptions, {
+      isSelected: (index) => index >= cursor,
+      withRuns: runs === "true",
+      withOthers: undeclared === "true",
+    });
     const history = minutes && reportHistory(stored, minutes);
-    return c.json({ queues, history, ...(omitted > 0 && { cursor: cursor + queues.length }) });
+    return c.json({
+      queues,
+      history,
+      searchError,
+      ...(searched && { searched }),
+      ...(next && { cursor: cursor + next }),
+    });
   });
   refuseOtherMethods(routes, "/queues", READ_METHODS);
 

@@ -4,7 +4,14 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, isQueueName, QUEUE_NAME_HELP, type QueueRules } from "../broker.ts";
+import {
+  type Broker,
+  type BrokerQueue,
+  isQueueName,
+  QUEUE_NAME_HELP,
+  type QueueRules,
+  type QueueSettings,
+} from "../broker.ts";
 import { defaultSettings, type QueueDefinition, queue } from "../define/queue.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
@@ -12,12 +19,15 @@ import type { Platform } from "../platform.ts";
 import type { DiagnosedApp } from "../worker/diagnosis/diagnose_queues.ts";
 import { hasHistory, type QueueReading, readQueue } from "../worker/history/activity.ts";
 import { allQueueNames, assertHasWorkflows } from "../workflow/list/list.ts";
-import type { OtherQueue } from "./other_queues.ts";
+import { type QueueSearch, type SearchCache, searchQueues } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
 
+/** The longest wait for a broker that may be down, in milliseconds. */
+const PROBE_TIMEOUT_MS = 2_000;
+
 /**
- * Finds queues by name, and opens each once. It knows the queues of a worker's definition. `ProcessRegistry`
- * adds the broker's others. Without a definition, every valid name is a queue of JSON bodies.
+ * Finds queues by name, and opens each once. It knows the queues of a worker's definition, and the broker's
+ * others. Without a definition, every valid name is a queue of JSON bodies.
  */
 export class QueueRegistry {
   readonly #definition: WorkerDefinition | undefined;
@@ -26,16 +36,28 @@ export class QueueRegistry {
   readonly #platform: Platform;
   /** True if the app ends with its request, as on Cloudflare Workers. */
   readonly #isShortLived: boolean;
+  readonly #searches: SearchCache;
+  #searching: Promise<QueueSearch> | undefined;
+  /** Why the worker beside the app has ended. */
+  workerError: string | undefined;
 
-  constructor(definition: WorkerDefinition | undefined, broker: Broker, platform: Platform) {
+  /** @param searches is passed by a server that creates an app for each request. */
+  constructor(
+    definition: WorkerDefinition | undefined,
+    broker: Broker,
+    platform: Platform,
+    searches?: SearchCache,
+  ) {
     this.#definition = definition;
     this.broker = broker;
     this.#platform = platform;
-    this.#isShortLived = Number.isFinite(platform.limits.requests);
+    this.#isShortLived = searches !== undefined || Number.isFinite(platform.limits.requests);
+    this.#searches = searches ?? {};
   }
 
   get app(): DiagnosedApp {
-    return { broker: this.broker, platform: this.#platform, definition: this.#definition };
+    const { broker, workerError } = this;
+    return { broker, platform: this.#platform, definition: this.#definition, workerError };
   }
 
   /** The names of the queues that the worker declares. */
@@ -53,8 +75,30 @@ export class QueueRegistry {
   }
 
   /** Returns the queues that only the broker knows. They and their sizes may be a minute old. */
-  async others(): Promise<readonly OtherQueue[]> {
-    return [];
+  async others(): Promise<QueueSearch> {
+    const { last } = this.#searches;
+    if (last !== undefined && this.#platform.now() < last.expiresAt) return last;
+    // A queue may have been deleted, and created again.
+    for (const name of last?.names ?? []) this.#opened.delete(name);
+    const searching = this.#searching ?? searchQueues(this.app, last?.names);
+    if (!this.#isShortLived) this.#searching = searching;
+    this.#searches.last = await searching.finally(() => (this.#searching = undefined));
+    return this.#searches.last;
+  }
+
+  /** False if the app only counts those queues. A Worker's tokens give no access to another app's jobs. */
+  get servesOthers(): boolean {
+    return !this.#isShortLived;
+  }
+
+  async #servedOthers(): Promise<readonly string[]> {
+    return this.servesOthers ? (await this.others()).names : [];
+  }
+
+  /** Notes that a queue was changed, so that its next sizes are not old. */
+  changed(name: string): void {
+    const { last } = this.#searches;
+    if (last?.names.includes(name)) this.#searches.last = { ...last, readings: new Map() };
   }
 
   /** Returns the definition of a queue that takes jobs. Refuses others with 404. */
@@ -71,7 +115,8 @@ export class QueueRegistry {
 
   /** Returns the definition of a queue to read or change: the worker's, or one that only the broker knows. */
   async find(name: string): Promise<QueueDefinition> {
-    return this.define(name);
+    const isOther = !this.names.includes(name) && (await this.#servedOthers()).includes(name);
+    return isOther ? queue(name) : this.define(name);
   }
 
   /**
@@ -80,7 +125,11 @@ export class QueueRegistry {
    * @throws {BrokerError} when it cannot be opened. The next call tries again.
    */
   async open(name: string): Promise<BrokerQueue> {
-    const definition = this.define(name);
+    return await this.#openOnce(await this.find(name));
+  }
+
+  async #openOnce(definition: QueueDefinition): Promise<BrokerQueue> {
+    const { name } = definition;
     const known = this.#opened.get(name);
     if (known !== undefined) return await known;
     const opening = this.#open(definition);
@@ -107,7 +156,7 @@ export class QueueRegistry {
       handler.workflow || withPlain ? handler.queue.name : [],
     );
     const others = async (): Promise<readonly string[]> =>
-      own ? (await this.others()).map(({ queue }) => queue.name) : allQueueNames(this.broker);
+      own ? this.#servedOthers() : allQueueNames(this.broker);
     const names = named === undefined ? [...(own ?? []), ...(await others())] : [named];
     return Promise.all(names.map((name) => this.target(name)));
   }
@@ -130,26 +179,46 @@ export class QueueRegistry {
 
   /** Returns the sizes and the history of a queue that takes jobs. */
   async read(name: string): Promise<QueueReading> {
+    return await this.#read(this.define(name));
+  }
+
+  /** Like {@linkcode QueueRegistry.read}, for a queue that this search has found. */
+  async readOther(name: string, { readings }: QueueSearch): Promise<QueueReading> {
+    const reading = readings.get(name) ?? (await this.#read(queue(name)));
+    readings.set(name, reading);
+    return reading;
+  }
+
+  async #read(definition: QueueDefinition): Promise<QueueReading> {
     // A short-lived app would pay for opening the queue with every poll.
-    const unopened = this.#isShortLived && this.#unopened(this.define(name));
-    const queue = unopened && hasHistory(this.broker, unopened) ? unopened : await this.open(name);
+    const unopened = this.#isShortLived && this.#unopened(definition);
+    const queue = unopened && hasHistory(this.broker, unopened) ? unopened : await this.#openOnce(definition);
     return await readQueue(this.broker, queue);
+  }
+
+  /** True if the worker's first or last queue can be opened now. Either may be damaged itself. */
+  async isBrokerUp(): Promise<boolean> {
+    const opening = this.names
+      .filter((_, index, all) => index === 0 || index === all.length - 1)
+      .map((name) => this.#open(this.define(name), { requestTimeoutMs: PROBE_TIMEOUT_MS }));
+    return await Promise.any(opening).then(Boolean, () => false);
   }
 
   /** Gives a queue other rules, as a worker does when it opens the queue. Refuses unknown names with 404. */
   async setRules(name: string, rules: QueueRules): Promise<void> {
-    await this.#open(await this.find(name), rules);
+    await this.#open(await this.find(name), { rules, create: true });
   }
 
-  async #open(definition: QueueDefinition, rules?: QueueRules): Promise<BrokerQueue> {
-    const opened = this.#unopened(definition, rules);
+  async #open(definition: QueueDefinition, changes?: Partial<QueueSettings>): Promise<BrokerQueue> {
+    const opened = this.#unopened(definition, changes);
     await opened.open();
     return opened;
   }
 
-  #unopened(definition: QueueDefinition, rules?: QueueRules): BrokerQueue {
+  #unopened(definition: QueueDefinition, changes?: Partial<QueueSettings>): BrokerQueue {
     const known = this.#definition?.queues.find((one) => one.handler.queue === definition);
     const settings = defaultSettings(definition, known?.options.settings);
-    return this.broker.queue(definition.name, { ...settings, rules });
+    const ofOther = this.#definition && !known && { create: false };
+    return this.broker.queue(definition.name, { ...settings, rules: undefined, ...ofOther, ...changes });
   }
 }

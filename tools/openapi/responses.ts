@@ -22,7 +22,7 @@ import type { JobFailure, PlainError } from "../../src/errors.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
 import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
 import type { QueueProblems } from "../../src/http/problems.ts";
-import type { QueueReport } from "../../src/http/queues.ts";
+import type { QueueReport } from "../../src/http/queue_reports.ts";
 import type { GroupDetails } from "../../src/job/groups/lookup.ts";
 import type { BulkPage, BulkRefusal, ListedRun, RunPage } from "../../src/job/list/types.ts";
 import type { JobNote } from "../../src/job/saved.ts";
@@ -176,7 +176,9 @@ const QUEUE = shape<QueueReport>({
   declared: v.optional(
     described(v.literal(false), "The worker does not declare the queue. Its sizes may be a minute old"),
   ),
-  sizes: described(v.nullable(SIZES), "Null if the broker cannot count jobs"),
+  served: v.optional(described(v.literal(false), "The other routes refuse this undeclared queue")),
+  error: v.optional(described(text, "Why the queue could not be read")),
+  sizes: described(v.nullable(SIZES), "Null if the broker cannot count jobs, and with `error`"),
   stats: described(v.nullable(STATS), "The counters of the worker beside the API. Null if there is none"),
   activity: v.optional(described(ACTIVITY, "The work of all workers, from the history in the broker")),
   diagnosis: v.optional(
@@ -549,6 +551,8 @@ export const MOVE_REPLY = v.union([
 ]);
 export const QUEUES = v.object({
   queues: v.array(QUEUE),
+  searched: v.optional(described(count, "The undeclared queues that were read, listed or not")),
+  searchError: v.optional(described(text, "Why undeclared queues may be missing")),
   history: v.optional(described(HISTORY, "The history of these queues, with `minutes`")),
   cursor: v.optional(described(count, "Present if more queues follow. Send it with the next request")),
 });

@@ -11,7 +11,7 @@ import type { Io } from "../io.ts";
 import { limitsOf } from "../limits.ts";
 import { printable } from "../printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
-import type { CountedQueue } from "../store/store.ts";
+import type { CountedQueue, UnreadQueue } from "../store/store.ts";
 import { withStore } from "../store/with_store.ts";
 import { table } from "../table.ts";
 
@@ -28,10 +28,11 @@ limits it has, and how many of its ready jobs wait for another one of their key.
   async run(context, { flags, positionals }) {
     return await withStore(context, flags, positionals, async (store) => {
       const rows = await store.sizes();
-      context.addToSum?.(rows);
+      const counted = rows.filter((row) => !("error" in row));
+      context.addToSum?.(counted);
       if (flags.json) context.io.out(JSON.stringify(rows));
       else printRows(context.io, rows);
-      return 0;
+      return counted.length < rows.length ? 1 : 0;
     });
   },
   printSum(io, parts) {
@@ -56,15 +57,12 @@ limits it has, and how many of its ready jobs wait for another one of their key.
   },
 });
 
-function printRows(io: Io, rows: readonly CountedQueue[]): void {
-  const cells = rows.map((row) => [
-    printable(row.queue),
-    row.ready,
-    row.delayed,
-    row.held,
-    row.dead,
-    row.absent ? "not created yet" : [...troublesOf(row.runs), ...notesOf(row)].join("; "),
-  ]);
+function printRows(io: Io, rows: readonly (CountedQueue | UnreadQueue)[]): void {
+  const cells = rows.map((row) => {
+    if ("error" in row) return [printable(row.queue), "-", "-", "-", "-", printable(row.error)];
+    const notes = row.absent ? ["not created yet"] : [...troublesOf(row.runs), ...notesOf(row)];
+    return [printable(row.queue), row.ready, row.delayed, row.held, row.dead, notes.join("; ")];
+  });
   if (rows.length === 0) io.out("There are no queues yet");
   else for (const line of table(["queue", "ready", "delayed", "running", "failed", ""], cells)) io.out(line);
 }

@@ -6,7 +6,7 @@
 
 import type { LimitedKey } from "../../../src/broker.ts";
 import { ResultTimeoutError } from "../../../src/errors.ts";
-import type { QueueReport } from "../../../src/http/queues.ts";
+import type { QueueReport } from "../../../src/http/queue_reports.ts";
 import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
 import { GROUPS_PER_PAGE } from "../../../src/job/groups/lookup.ts";
 import type { BulkPage, RunPage } from "../../../src/job/list/types.ts";
@@ -31,13 +31,14 @@ const IDS_PER_REDRIVE = 20;
 export function apiStore(api: Api, named: readonly string[]): Store {
   return {
     async sizes() {
-      return (await queueReports(api, named)).map(({ queue, sizes, runs }) => {
+      return (await queueReports(api, named)).map(({ queue, sizes, runs, error }) => {
+        if (error !== undefined) return { queue, error };
         if (sizes === null) throw new CommandError(`The broker of ${api.url.origin} cannot count jobs`);
         return { queue, ...sizes, ...(runs && { runs }) };
       });
     },
     async schedules() {
-      const names = named.length > 0 ? named : (await queueReports(api, [])).map(({ queue }) => queue);
+      const names = named.length > 0 ? named : (await servedQueues(api)).map(({ queue }) => queue);
       const all: QueueSchedules[] = [];
       for (const queue of names) all.push({ queue, schedules: await apiQueue(api, queue).schedules() });
       return all;
@@ -85,6 +86,11 @@ export async function queueReports(api: Api, named: readonly string[]): Promise<
     if (report !== undefined) return report;
     throw new CommandError(`The worker has no queue "${name}". ${didYouMean(name, names)}`);
   });
+}
+
+/** Returns the reports of the queues whose jobs and schedules the API gives access to. */
+export async function servedQueues(api: Api): Promise<readonly QueueReport[]> {
+  return (await queueReports(api, [])).filter(({ served }) => served !== false);
 }
 
 function apiQueue(api: Api, name: string): ManagedQueue {

@@ -13,7 +13,7 @@ import type {
   PeekOptions,
   QueueSizes,
 } from "../../../src/broker.ts";
-import type { QueueReport } from "../../../src/http/queues.ts";
+import type { QueueReport } from "../../../src/http/queue_reports.ts";
 import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
 import type { BulkAction, BulkPage, RunFilter, RunPage } from "../../../src/job/list/types.ts";
 import type { PausedKey } from "../../../src/job/paused_keys/changes.ts";
@@ -29,7 +29,7 @@ import type { SendOptions, SendResult } from "../../../src/workflow/sending.ts";
 
 /** The queues that the command line names, or all queues if it names none. */
 export interface Store {
-  sizes(): Promise<readonly CountedQueue[]>;
+  sizes(): Promise<readonly (CountedQueue | UnreadQueue)[]>;
   schedules(): Promise<readonly QueueSchedules[]>;
   runs(): Promise<ManagedRuns>;
   /** @param create true to create a missing file or queue. */
@@ -52,6 +52,8 @@ interface Listed {
 }
 
 export type CountedQueue = Listed & QueueSizes & Pick<QueueReport, "runs">;
+
+export type UnreadQueue = Required<Pick<QueueReport, "queue" | "error">>;
 
 export interface QueueSchedules extends Listed {
   readonly schedules: readonly ScheduleDetails[];

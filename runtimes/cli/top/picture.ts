@@ -88,13 +88,13 @@ const NOTES: Column = {
   width: 0,
   cutTo: "paused, ends in 5m".length,
   isText: true,
-  cell: ({ sizes, activity, runs }) => {
-    if (sizes === null) return "not created yet";
+  cell: ({ sizes, activity, runs, error }) => {
+    if (sizes === null) return error ?? "not created yet";
     const warning =
       activity?.undrainedMs === undefined ? [] : [`not drained for ${age(activity.undrainedMs)}`];
     return [...warning, ...troublesOf(runs), ...notesOf(sizes)].join("; ");
   },
-  alarm: ({ activity, runs }) => (activity?.undrainedMs ?? runs) !== undefined,
+  alarm: ({ activity, runs, error }) => (activity?.undrainedMs ?? runs ?? error) !== undefined,
 };
 
 /** Returns a rate of all workers. The worker that was asked shows a rise sooner than the store does. */

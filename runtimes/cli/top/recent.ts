@@ -6,7 +6,7 @@
  */
 
 import type { QueueSizes } from "../../../src/broker.ts";
-import type { QueueReport } from "../../../src/http/queues.ts";
+import type { QueueReport } from "../../../src/http/queue_reports.ts";
 import type { QueueStats } from "../../../src/worker/events.ts";
 import type { QueueActivity } from "../../../src/worker/history/activity.ts";
 
@@ -23,6 +23,8 @@ export interface TopQueue {
   readonly queue: string;
   /** `null` if the queue does not exist yet, or its broker cannot count jobs. */
   readonly sizes: QueueSizes | null;
+  /** Why the queue could not be read. */
+  readonly error?: string;
   /** The age of the ready job that runs next, in milliseconds. */
   readonly oldestMs?: number;
   /** The change of each size in jobs per second. Left out in the first reading. */
@@ -87,7 +89,7 @@ function isRestarted(now: Reading, before: Reading | undefined): boolean {
 }
 
 function compared(
-  { queue, sizes, stats, activity, runs }: QueueReport,
+  { queue, sizes, stats, activity, runs, error }: QueueReport,
   before: QueueReport | undefined,
   seconds: number,
   wallNow: number,
@@ -99,6 +101,7 @@ function compared(
   return {
     queue,
     sizes,
+    ...(error && { error }),
     // The clocks may differ.
     ...(sizes?.oldestAt === undefined ? {} : { oldestMs: Math.max(0, wallNow - sizes.oldestAt) }),
     ...(isComparable

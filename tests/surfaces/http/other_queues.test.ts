@@ -90,10 +90,9 @@ test("a broker that cannot list them still shows the worker's", async () => {
   expectRefusal(await ask(app, "/v1/queues/old-name/ready"), 404, "unknown-queue");
 });
 
-test("an app on Cloudflare Workers does not look for them, because its requests are few", async () => {
-  const broker = memoryBroker();
-  await renamed(broker);
-  const limits = { ...platform.limits, requests: 50 };
-  const app = openApp({ broker, platform: { ...platform, limits } });
-  expect((await ask(app, "/v1/queues")).json.queues).toHaveLength(2);
+test("the reply says if there are more than it reads", async () => {
+  const { app, producer } = await renamed();
+  for (let n = 0; n < 100; n++) await producer.enqueue(queue(`other-${n}`), 1);
+  const { json } = await ask(app, "/v1/queues");
+  expect(json).toMatchObject({ searched: 100, searchError: "Only the first 100 of 101 were read" });
 });

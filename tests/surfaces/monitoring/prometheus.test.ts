@@ -143,6 +143,7 @@ describe("the alerts", () => {
   const CAUSES: Record<string, { series: Record<string, string>; from: number }> = {
     EddyNoMetrics: { series: {}, from: 5 },
     EddyBrokerDown: { series: { 'eddy_broker_up{job="eddy",instance="a"}': "0x30" }, from: 2 },
+    EddyUnreadableQueue: { series: { [`eddy_queue_unreadable${WORKER}`]: "1x30" }, from: 2 },
     EddyOmittedQueues: { series: { 'eddy_omitted_queues{job="eddy",instance="a"}': "6x30" }, from: 5 },
     EddyDeadLetters: {
       series: { 'eddy_queue_jobs{job="eddy",instance="a",queue="work",state="dead"}': "0 0 0 2x27" },

@@ -62,8 +62,8 @@ function pauseQuestion({ queue, sizes }: Queue): Question {
     text: (
       <>
         <p>
-          No worker takes jobs from it any more. <Many value={ready} noun="job" /> that {verb(ready)} ready
-          will wait. {held > 0 && `${counted(held, "running job")} will go on.`}
+          No worker takes jobs from it any more. {sizes ? <Many value={ready} noun="job" /> : "Jobs"} that{" "}
+          {verb(ready)} ready will wait. {held > 0 && `${counted(held, "running job")} will go on.`}
         </p>
         <label class="field">
           For how long
@@ -105,12 +105,13 @@ function redriveQuestion({ queue, sizes }: Queue): Question {
     title: `Redrive all failed jobs of ${queue}?`,
     text: (
       <p>
-        <Many value={dead} noun="failed job" /> {dead === 1 ? "becomes" : "become"} ready, and may use all
-        attempts again. Finished steps do not run again.{" "}
+        {sizes ? <Many value={dead} noun="failed job" /> : "All failed jobs"}{" "}
+        {dead === 1 ? "becomes" : "become"} ready, and may use all attempts again. Finished steps do not run
+        again.{" "}
         {(sizes?.ready ?? 0) > 0 && `They run after the ${count(sizes?.ready ?? 0)} that are ready now.`}
       </p>
     ),
-    verb: `Redrive ${counted(dead, "job")}`,
+    verb: `Redrive ${sizes ? counted(dead, "job") : "all"}`,
     async run() {
       return redriveNotice(queue, [await post<Redriven>(queuePath(queue, "redrive"))]);
     },

@@ -10,7 +10,7 @@ import type { JobDetails } from "../../../producer/single_jobs.ts";
 import { idToSegment } from "../../../util/id_paths.ts";
 import type { QueueCondition } from "../../../worker/diagnosis/diagnose_queues.ts";
 import type { DrainReport } from "../../../worker/drain/drain.ts";
-import { joinDrains, type PastDrain } from "../../../worker/drain/past_drains.ts";
+import type { PastDrain } from "../../../worker/drain/past_drains.ts";
 import type { QueueStats } from "../../../worker/events.ts";
 import type { QueueActivity } from "../../../worker/history/activity.ts";
 import { afterPause } from "./attention.ts";
@@ -18,6 +18,9 @@ import { afterPause } from "./attention.ts";
 /** One queue of `GET /v1/queues`. */
 export interface Queue extends QueueCondition {
   readonly queue: string;
+  readonly declared?: false;
+  readonly served?: false;
+  readonly error?: string;
   readonly sizes: (QueueSizes & { readonly oldestAt?: number }) | null;
   readonly stats: QueueStats | null;
   readonly activity?: QueueActivity;
@@ -159,48 +162,8 @@ function parse(text: string): unknown {
 /** Reads the data at a path. */
 type Read<T> = (path: string, signal: AbortSignal) => Promise<T>;
 
-interface QueuePage {
-  readonly queues: readonly Queue[];
-  readonly history?: History | undefined;
-  readonly cursor?: number;
-}
-
-function get<T>(path: string, signal: AbortSignal): Promise<T> {
+export function get<T>(path: string, signal: AbortSignal): Promise<T> {
   return call<T>("GET", path, undefined, signal);
-}
-
-/** Returns the queues of all pages of `v1/queues`, with their history if `minutes` is given. */
-export async function allQueues(path: string, signal: AbortSignal, minutes?: number): Promise<QueuePage> {
-  const pages: QueuePage[] = [];
-  for (let cursor: number | undefined = 0; cursor !== undefined; cursor = pages.at(-1)?.cursor)
-    pages.push(
-      await get(`${path}?runs=false&cursor=${cursor}${minutes ? `&minutes=${minutes}` : ""}`, signal),
-    );
-  const histories = pages.flatMap(({ history }) => history ?? []);
-  return {
-    queues: pages.flatMap(({ queues }) => queues),
-    history: histories[0] && {
-      ...histories[0],
-      queues: histories.flatMap(({ queues }) => queues),
-      drains: joinDrains(histories.flatMap(({ drains }) => drains)),
-    },
-  };
-}
-
-/** The history makes a response large, so only one poll in this time asks for it. In milliseconds. */
-const HISTORY_EVERY_MS = 15_000;
-
-/** Returns a function that reads all queues, with these last minutes of their history. */
-export function queuesWithHistory(minutes: number): Read<QueuePage> {
-  let history: History | undefined;
-  let dueAt = 0;
-  return async (path, signal) => {
-    const isDue = performance.now() >= dueAt;
-    const page = await allQueues(path, signal, isDue ? minutes : undefined);
-    if (isDue) dueAt = performance.now() + HISTORY_EVERY_MS;
-    history = page.history ?? history;
-    return { queues: page.queues, history };
-  };
 }
 
 /** Returns the path of a queue, or of something in it. */

@@ -5,7 +5,7 @@
  */
 import type { QueueStats } from "../../../worker/events.ts";
 import type { History, Queue, QueueHistory } from "./api.ts";
-import { count, counted, waiting } from "./format.ts";
+import { count, counted, firstLine, waiting } from "./format.ts";
 
 /** The counters of all queues at one time. */
 export interface Sample {
@@ -92,6 +92,8 @@ export interface Board {
   readonly queues: readonly BoardQueue[];
   /** Undefined if the store keeps none, and no worker runs beside the app. */
   readonly history: History | undefined;
+  /** Why queues that the worker does not declare may be missing. */
+  readonly searchError?: string | undefined;
   readonly drains: History["drains"];
   readonly notKeptBy: History["notKeptBy"];
   /** The last drain of any queue. It may be one that `drains` lacks. */
@@ -184,9 +186,9 @@ function failingOf(own: QueueHistory | undefined): string | undefined {
 
 /** Returns the queues that a person should look at, the most urgent first. */
 export function concernsOf(queues: readonly BoardQueue[]): readonly Concern[] {
-  const concerns = queues.flatMap(({ queue, sizes, history }) => {
+  const concerns = queues.flatMap(({ queue, sizes, history, error }) => {
     const { dead = 0, ready = 0, paused = false } = sizes ?? {};
-    const reasons: string[] = [];
+    const reasons: string[] = error === undefined ? [] : [`could not be read: ${firstLine(error, 500)}`];
     if (paused) reasons.push(ready === 0 ? "paused" : `paused, ${waiting(ready, "job")}`);
     const failing = failingOf(history);
     if (failing !== undefined) reasons.push(failing);

@@ -7,7 +7,7 @@
 import { type JSX, render } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type Access, AccessContext, useIsReader } from "./access.ts";
-import { hasToken, partitionsOf, queuesWithHistory, setLive, setToken, usePolled } from "./api.ts";
+import { get, hasToken, partitionsOf, setLive, setToken, usePolled } from "./api.ts";
 import { useIsAsleep } from "./attention.ts";
 import { addSample, type Board, boardOf, type Sample } from "./board.ts";
 import { ApiPage } from "./pages/api.tsx";
@@ -24,6 +24,7 @@ import type { RangeProps } from "./parts/chart.tsx";
 import { Questions } from "./parts/dialog.tsx";
 import { Icon, Logo } from "./parts/icon.tsx";
 import { MAY_BE_PARTITION, PartitionBar, usePartition } from "./parts/partition.tsx";
+import { queuePoll } from "./queue_poll.ts";
 import { go, linkTo, type Route, useRoute } from "./route.ts";
 import { isDark, switchTheme } from "./theme.ts";
 
@@ -35,14 +36,14 @@ function App(): JSX.Element | null {
   // Without a token, the first response says whether one is needed.
   const isKnown = hasToken() || access.data !== undefined;
   const [minutes, setMinutes] = useState(60);
-  const read = useMemo(() => queuesWithHistory(minutes), [minutes]);
+  const read = useMemo(() => queuePoll(get, minutes), [minutes]);
   const { data, error } = usePolled(isKnown ? "v1/queues" : undefined, QUEUES_POLL_MS, read);
   const samples = useRef<readonly Sample[]>([]);
   useMemo(() => {
     if (data !== undefined) samples.current = addSample(samples.current, data.queues, Date.now());
   }, [data]);
   const board = useMemo(
-    () => (data === undefined ? undefined : boardOf(data.queues, samples.current, data.history, Date.now())),
+    () => data && { ...data, ...boardOf(data.queues, samples.current, data.history, Date.now()) },
     [data],
   );
 
@@ -161,14 +162,15 @@ interface PageProps {
 function Page({ board, route: { path, query }, range, isStale }: PageProps) {
   const search = query.get("search") ?? "";
   const [section, name = "", tab = "", id] = path;
-  const names = board.queues.map(({ queue }) => queue);
+  const served = board.queues.filter((one) => one.served !== false);
+  const names = served.map(({ queue }) => queue);
   if (section === undefined) return <QueuesPage board={board} range={range} isStale={isStale} />;
   if (section === "runs" && tab !== "") return <JobPage key={`${name}/${tab}`} queue={name} id={tab} />;
   if (section === "runs") return <RunsPage query={query} queues={names} />;
   if (section === "schedules") return <SchedulesPage queues={names} />;
   if (section === "drains") return <DrainsPage board={board} />;
   if (section === "api") return <ApiPage queue={names[0]} />;
-  if (section === "find") return <FindPage key={search} queues={board.queues} text={search} />;
+  if (section === "find") return <FindPage key={search} queues={served} text={search} />;
   const queue = section === "queues" ? board.queues.find((one) => one.queue === name) : undefined;
   if (queue === undefined)
     return (

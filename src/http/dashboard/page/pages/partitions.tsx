@@ -5,11 +5,12 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type ApiError, allQueues, call, type PartitionNames, type Queue, urlOf, usePolled } from "../api.ts";
+import { type ApiError, call, get, type PartitionNames, type Queue, urlOf, usePolled } from "../api.ts";
 import { total } from "../board.ts";
 import { count, counted } from "../format.ts";
 import { Icon } from "../parts/icon.tsx";
 import { Totals } from "../parts/totals.tsx";
+import { queuePoll } from "../queue_poll.ts";
 
 const COLUMNS = [
   ["Ready", "ready"],
@@ -81,9 +82,10 @@ interface RowProps {
 
 /** Each row polls by itself, so that a slow partition delays no other. */
 function Row({ name, everyMs, onChange }: RowProps): JSX.Element {
-  const { data, error } = usePolled(`partitions/${name}/v1/queues`, everyMs, allQueues);
-  const isUncounted = data?.queues.some(({ sizes }) => sizes === null);
-  const problem = error?.message ?? (isUncounted ? "The broker cannot count its jobs" : undefined);
+  const [read] = useState(() => queuePoll(get));
+  const { data, error } = usePolled(`partitions/${name}/v1/queues`, everyMs, read);
+  const uncounted = data?.queues.find(({ sizes }) => sizes === null);
+  const problem = error?.message ?? (uncounted && (uncounted.error ?? "The broker cannot count its jobs"));
   const queues = problem === undefined ? data?.queues : undefined;
   useEffect(() => onChange(queues), [queues]);
   return (

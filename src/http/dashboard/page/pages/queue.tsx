@@ -52,8 +52,24 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
     ...STATES.map(([one, label]) => [one, label, one === "done" ? undefined : sizes?.[one]] as const),
     ["schedules", "Schedules"],
   ];
+  if (queue.served === false)
+    return (
+      <>
+        <h1 tabIndex={-1}>{name}</h1>
+        <Diagnosis diagnosis={queue.diagnosis} />
+        <p class="intro">
+          A Worker gives no access to a queue that it does not declare. To see or clear its jobs, run{" "}
+          <code>eddy peek {name}</code> or <code>eddy clear {name}</code> with <code>--broker</code>.
+        </p>
+      </>
+    );
   return (
     <>
+      {queue.error !== undefined && (
+        <p class="problem" role="alert">
+          The queue could not be read: {queue.error}
+        </p>
+      )}
       <header class="head">
         <p class="path">
           <a href={linkTo([])}>Queues</a> <Icon name="right" />
@@ -93,8 +109,10 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
         />
       ) : tab === "schedules" ? (
         <ScheduleTable queues={[name]} />
-      ) : (
+      ) : queue.error === undefined ? (
         <Overview board={board} queue={queue} range={range} />
+      ) : (
+        <Keys queue={name} />
       )}
     </>
   );
@@ -103,6 +121,8 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
 function QueueActions({ queue }: { readonly queue: BoardQueue }) {
   const { queue: name, sizes } = queue;
   const lacks = useLacks();
+  // Such a queue may be paused or not.
+  const isUnread = queue.error !== undefined;
   if (!useCanChange()) return null;
   return (
     <div class="actions">
@@ -111,12 +131,12 @@ function QueueActions({ queue }: { readonly queue: BoardQueue }) {
           <Icon name="limit" /> Limits
         </button>
       )}
-      {sizes?.paused === true && (
+      {(isUnread || sizes?.paused === true) && (
         <button type="button" class="primary" onClick={() => resume(name)}>
           <Icon name="play" /> Resume
         </button>
       )}
-      {sizes !== null && !sizes.paused && (
+      {(isUnread || sizes?.paused === false) && (
         <button type="button" onClick={() => pause(queue)}>
           <Icon name="pause" /> Pause
         </button>

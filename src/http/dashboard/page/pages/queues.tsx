@@ -26,7 +26,12 @@ export function QueuesPage({ board, range, isStale }: QueuesPageProps): JSX.Elem
   const { queues, history } = board;
   return (
     <>
-      <ProblemList queues={queues} lastDrain={board.lastDrain} isStale={isStale} />
+      <ProblemList
+        queues={queues}
+        lastDrain={board.lastDrain}
+        searchError={board.searchError}
+        isStale={isStale}
+      />
       <div class="bar">
         <Totals figures={figuresOf(board)} />
         {history !== undefined && <Range {...range} />}
@@ -174,6 +179,8 @@ function QueueRow({ queue, columns }: { readonly queue: BoardQueue; readonly col
           {name}
         </a>
         {sizes?.paused === true && <span class="chip">paused</span>}
+        {queue.declared === false && <span class="chip">not declared</span>}
+        {queue.error !== undefined && <span class="chip">unreadable</span>}
         {history !== undefined && <Spark values={history.done.slice(0, -1)} />}
       </th>
       {columns.map(({ label, isWide, kind, value, shown }) => {

@@ -40,19 +40,23 @@ function QueueSchedules({ queue, isOnly }: { readonly queue: string; readonly is
     queuePath(queue, "schedules"),
     POLL_MS,
   );
-  if (isOnly && data === undefined && error !== undefined)
-    return (
-      <p class="error" role="alert">
-        {error.message}
-      </p>
-    );
-  if (data === undefined || data.schedules.length === 0) return null;
+  const hasNone = error ? error.code === "not-supported" && !isOnly : data?.schedules.length === 0;
+  // Even an empty list hides the sentence that there are no schedules.
+  if (hasNone) return null;
   return (
-    <ul>
-      {data.schedules.map((schedule) => (
-        <Schedule key={schedule.name} queue={queue} isOnly={isOnly} {...schedule} />
-      ))}
-    </ul>
+    <>
+      {data === undefined && error !== undefined && (
+        <p class="problem" role="alert">
+          {!isOnly && `${queue}: `}
+          {error.message}
+        </p>
+      )}
+      <ul>
+        {data?.schedules.map((schedule) => (
+          <Schedule key={schedule.name} queue={queue} isOnly={isOnly} {...schedule} />
+        ))}
+      </ul>
+    </>
   );
 }
 

@@ -49,7 +49,7 @@ type Check = QueueProblems & { readonly error?: string };
 
 function useChecks(queues: readonly BoardQueue[]): readonly Check[] | undefined {
   // A queue's first dead letter, and the end of its last, start a new check.
-  const state = queues.map(({ queue, sizes }) => `${queue} ${Boolean(sizes?.dead)}`).join();
+  const state = queues.map(({ queue, sizes }) => `${queue} ${sizes && sizes.dead > 0}`).join();
   const read = useMemo(() => {
     const check = (queue: string, signal: AbortSignal): Promise<Check> =>
       call<Check>("GET", queuePath(queue, "problems"), undefined, signal).catch((error: ApiError) => ({
@@ -66,9 +66,11 @@ function useChecks(queues: readonly BoardQueue[]): readonly Check[] | undefined 
 /** Returns a sentence for each thing that is not known. */
 function gapsOf(queues: readonly BoardQueue[], checks: readonly Check[]): string[] {
   return checks.flatMap(({ queue, error, unchecked }) => {
+    const own = queues.find((one) => one.queue === queue);
+    // It is among the concerns.
+    if (own?.error !== undefined) return [];
     if (error !== undefined) return `${queue} could not be checked: ${error}`;
-    if (queues.find((one) => one.queue === queue)?.sizes === null)
-      return `${queue}: its broker cannot count jobs.`;
+    if (own?.sizes === null) return `${queue}: its broker cannot count jobs.`;
     return unchecked.length > 0
       ? `${queue}: not all jobs were checked for being ${unchecked.join(" or ")}.`
       : [];
@@ -78,21 +80,25 @@ function gapsOf(queues: readonly BoardQueue[], checks: readonly Check[]): string
 interface ProblemsProps {
   readonly queues: readonly BoardQueue[];
   readonly lastDrain: BoardQueue["lastDrain"];
+  readonly searchError: string | undefined;
   /** True if the last poll of the queues has failed. */
   readonly isStale: boolean;
 }
 
-export function ProblemList({ queues, lastDrain, isStale }: ProblemsProps): JSX.Element {
+export function ProblemList({ queues, lastDrain, searchError, isStale }: ProblemsProps): JSX.Element {
   const [isWhole, setWhole] = useState(false);
-  const checks = useChecks(queues);
+  // The failures and pauses of other queues may be another app's.
+  const own = queues.filter(({ declared }) => declared !== false);
+  const checks = useChecks(own);
   if (queues.length === 0) return <h1 tabIndex={-1}>There are no queues yet</h1>;
   const order = Object.keys(KINDS);
   const groups = (checks ?? [])
     .flatMap(({ queue, problems }) => problems.map((problem) => ({ queue, ...problem })))
     .sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind) || b.count - a.count);
-  const concerns = concernsOf(queues);
+  const concerns = concernsOf(own);
   const storeError = checks?.find((check) => check.storeError)?.storeError;
   const gaps = gapsOf(queues, checks ?? []);
+  if (searchError) gaps.unshift(`Jobs may wait in queues that this app does not declare. ${searchError}`);
   const diagnosed = queues.filter(({ diagnosis }) => diagnosis !== undefined);
   const troubled = new Set([...diagnosed, ...concerns, ...groups].map(({ queue }) => queue)).size;
   const isFine = checks !== undefined && !isStale && !storeError && troubled + gaps.length === 0;
@@ -102,7 +108,7 @@ export function ProblemList({ queues, lastDrain, isStale }: ProblemsProps): JSX.
   const most = isWhole ? undefined : FIRST;
 
   let title = checks === undefined ? "Checking the queues…" : "Not everything could be checked";
-  if (isFine) title = `${queues.length === 1 ? "The queue is" : `All ${queues.length} queues are`} fine`;
+  if (isFine) title = `${own.length === 1 ? "The queue is" : `All ${own.length} queues are`} fine`;
   if (troubled > 0) title = `${counted(troubled, "queue")} need${troubled === 1 ? "s" : ""} a look`;
   if (storeError) title = "The broker refuses writes";
   return (
