@@ -63,12 +63,13 @@ export function hasHistory(broker: Broker, queue: BrokerQueue): boolean {
   return supports(broker, "history") && supports(broker, "exchange") && offers(queue, "overview");
 }
 
-/** Reads a queue with one request, and with a second one if a record is long overdue. */
+/** Reads a queue with one request, and with two more if a record is long overdue. It need not be open. */
 export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<QueueReading> {
   const overview = await queue.overview?.();
   if (overview === undefined) return { sizes: (await queue.sizes?.()) ?? null };
   const { history, lastClaimAt, ...reading } = overview;
-  if ((reading.recordOverdueMs ?? 0) >= LATE_MS) {
+  if ((reading.recordOverdueMs ?? 0) >= LATE_MS && !reading.sizes.paused) {
+    await queue.open();
     // Nobody waits for a sweep of the records of runs.
     const due = await queue.readRecords?.({ kind: "due" });
     if (due?.hasMore === false && due.records.every(isOfRuns)) reading.recordOverdueMs = undefined;
