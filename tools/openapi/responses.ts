@@ -187,6 +187,12 @@ const QUEUE = shape<QueueReport>({
       "Why the queue's jobs do not run, and what helps. Left out if nothing is wrong",
     ),
   ),
+  awaitsCron: v.optional(
+    described(
+      v.literal(true),
+      "Set on the first queue of a Worker that needs a cron, until a drain or a job is recorded",
+    ),
+  ),
   lastDrain: v.optional(
     described(
       shape<LastDrain>({ at: time, report: v.optional(DRAINED), error: v.optional(text) }),

@@ -43,6 +43,8 @@ export interface QueueFacts extends QueueReading {
   /** Why the worker beside the app has ended. */
   readonly workerError: string | undefined;
   readonly lastDrain: LastDrain | undefined;
+  /** Set if this queue's jobs used up that drain's time: how many of their handlers outlasted it. */
+  readonly abandoned: number | undefined;
   /** The latest `lastAt` of all queues of that drain. */
   readonly anyLastAt: number;
 }
@@ -55,7 +57,8 @@ const CONNECTIONS_PER_OBJECT = 5;
 
 const START_ONE =
   "Start a worker, or check that the cron runs and drains this queue. If it throws, its log has the error";
-const ADD_HANDLER = "Start the worker that has one. If there is none, add a handler or clear the queue";
+const ADD_HANDLER =
+  "Start the worker that has one, or add the queue to queues in createJobs. If it is another app's, leave it";
 const BIND_DRAINS =
   "export a class that extends jobs.QueueObject. In wrangler's settings, bind it as EDDY_DRAINS, list it in a " +
   "migration's new_sqlite_classes, and keep the cron";
@@ -63,17 +66,21 @@ const ON_WORKERS = `On Cloudflare's paid plan, pass plan: "paid" to createJobs. 
 const BUDGET_FIXES: Readonly<Partial<Record<DrainEnd, string>>> = {
   requests: `If you have set budget.maxRequests, raise it. ${ON_WORKERS}`,
   jobs: `If you have set budget.maxJobs, raise it. ${ON_WORKERS}`,
-  time: "Raise budget.maxTime, or the handler's concurrency and any limits. Or start drains more often",
+  time: "Raise budget.maxTime if you have set it, or the handler's concurrency and any limits. Or start drains more often",
 };
 
 /** Returns undefined if nothing is wrong. */
 export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undefined {
   const { sizes, lastAt, jobOverdueMs } = facts;
   const undrainedMs = sizes && lastAt !== undefined ? undrainedFor(sizes, facts, lastAt, now) : undefined;
-  const fault = faultOf(facts, undrainedMs, now);
+  // A queue without a handler may be another app's. It matters here only if nothing takes its jobs.
+  const hasHandler = facts.concurrency !== 0;
+  const fault = hasHandler ? faultOf(facts, undrainedMs, now) : undefined;
   if (fault !== undefined || sizes === null) return fault;
   const lateMs = sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt);
   if (lateMs < LATE_MS && undrainedMs === undefined) return undefined;
+  const isUnserved = lastAt === undefined ? sizes.held === 0 && !sizes.paused : undrainedMs !== undefined;
+  if (!hasHandler && !isUnserved) return undefined;
   const work = sizes.ready === 0 ? "A schedule is due" : `${counted(sizes.ready, "job")} ready`;
   const delay =
     undrainedMs === undefined ? `${timeSpan(lateMs)} behind` : `not drained for ${timeSpan(undrainedMs)}`;
@@ -82,7 +89,7 @@ export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undef
 }
 
 function faultOf(
-  { refusal, workerError, lastDrain, concurrency, lastAt = 0, anyLastAt }: QueueFacts,
+  { refusal, workerError, lastDrain, lastAt = 0, anyLastAt }: QueueFacts,
   undrainedMs: number | undefined,
   now: number,
 ): QueueDiagnosis | undefined {
@@ -90,7 +97,7 @@ function faultOf(
     const message = `Workers and drains cannot start. ${refusal}`;
     return { cause: "options-refused", message, fix: "Change that, and deploy again" };
   }
-  if (workerError !== undefined && concurrency !== 0) {
+  if (workerError !== undefined) {
     const message = `The worker has stopped. ${workerError}`;
     return {
       cause: "worker-stopped",
@@ -109,20 +116,21 @@ function faultOf(
 type Why = readonly [cause: QueueDiagnosis["cause"], why: string, fix: string];
 
 function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now: number): Why {
-  const { name, concurrency, lastAt, lastEndAt, connectionWaitAt, lastDrain } = facts;
+  const { name, concurrency, lastAt, lastEndAt, connectionWaitAt, lastDrain, abandoned } = facts;
   const { held, paused, rules } = sizes;
+  if (concurrency === 0) return ["no-handler", "This app has no handler for the queue", ADD_HANDLER];
   if (paused) return ["paused", "The queue is paused", `Resume it, for example with \`eddy resume ${name}\``];
 
   const drained = lastDrain ? lastDrainWords(lastDrain, now) : "No drain has been recorded for this queue";
   const report = lastDrain && now - lastDrain.at < LATE_MS + NOTE_EVERY_MS ? lastDrain.report : undefined;
   const isStuck = held > 0 && !isUndrained && lastEndAt !== undefined && now - lastEndAt >= LATE_MS;
-  if (isStuck || (report?.stopped === "time" && report.abandoned > 0)) {
+  if (isStuck || (report?.stopped === "time" && abandoned)) {
     const why = isStuck
       ? "A handler is running, but no job has ended lately"
       : "A handler outlasted the last drain";
     const fix =
       "If it hangs, set the handler's timeout and deploy. If it is rightly long, raise its concurrency";
-    return ["long-job", why, isStuck ? fix : `${fix} and budget.maxTime`];
+    return ["long-job", why, isStuck ? fix : `${fix} and any budget.maxTime`];
   }
   const budgetFix = report && BUDGET_FIXES[report.stopped];
   const hasWaited = connectionWaitAt && lastAt && lastAt - connectionWaitAt < CONNECTION_WAIT_MS;
@@ -132,12 +140,11 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
       "Slots are free, but the jobs wait for connections. On Workers, a drain's handlers share five";
     return ["behind", why, connectionFix(facts)];
   }
+  const limit = !isUndrained || report?.stopped === "limits" ? limitOf(sizes, concurrency) : undefined;
+  const wereOthersSlow = report?.stopped === "time" && abandoned === undefined;
+  if (limit !== undefined && (budgetFix === undefined || wereOthersSlow)) return ["limits", ...limit];
   if (budgetFix !== undefined)
     return ["budget", drained, isUndrained ? `${budgetFix}. Also check that the cron still runs` : budgetFix];
-  const limit = !isUndrained || report?.stopped === "limits" ? limitOf(sizes, concurrency) : undefined;
-  if (limit !== undefined) return ["limits", ...limit];
-  if (concurrency === 0 && (isUndrained || (lastAt === undefined && held === 0)))
-    return ["no-handler", "This app has no handler for the queue", ADD_HANDLER];
   if (isUndrained || held === 0) return ["not-drained", drained, START_ONE];
   const limits = rules === undefined ? "" : " and its limits";
   return ["behind", "The workers are busy", `Add workers, or raise the handler's concurrency${limits}`];

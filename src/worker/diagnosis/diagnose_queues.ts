@@ -27,6 +27,8 @@ export interface QueueCondition {
   readonly diagnosis?: QueueDiagnosis;
   /** Left out if no drain is known. */
   readonly lastDrain?: LastDrain;
+  /** Set on the first queue of a Worker that needs a cron, until a drain or a job is recorded. */
+  readonly awaitsCron?: true;
 }
 
 /** Returns the condition of each queue. Pass all queues of the app, because one has the note for all. */
@@ -39,6 +41,10 @@ export async function diagnoseQueues(
   // Without a history, the broker's entries are those of an earlier deploy.
   const isRecorded = definition?.history !== false;
   const drains = isRecorded ? knownDrains(readings, [...slots.keys()]) : [];
+  const [first] = slots.keys();
+  const needsCron = platform.name === "workers" && !definition?.runsIn && isRecorded && broker.noteDrain;
+  const isUnused = (name: string): boolean => !readings.get(name)?.lastAt && !lastOf(drains, name);
+  const awaitsCron = Boolean(needsCron) && [...slots.keys()].every(isUnused);
   const conditions = [...readings].map(([name, reading]): [string, QueueCondition] => {
     const last = lastOf(drains, name);
     const lastAts = (last?.queues ?? [...readings.keys()]).map((one) => readings.get(one)?.lastAt ?? 0);
@@ -52,12 +58,20 @@ export async function diagnoseQueues(
       workerError,
       runsIn: definition?.runsIn,
       lastDrain,
+      abandoned: last && abandonedIn(last, name),
       anyLastAt: Math.max(0, ...lastAts),
     };
     const diagnosis = diagnose(facts, platform.wallNow());
-    return [name, { ...(diagnosis && { diagnosis }), ...(lastDrain && { lastDrain }) }];
+    const ofApp = name === first && reading.sizes !== null && awaitsCron && { awaitsCron };
+    return [name, { ...(diagnosis && { diagnosis }), ...(lastDrain && { lastDrain }), ...ofApp }];
   });
   return new Map(conditions);
+}
+
+function abandonedIn({ slow, queues, report }: DrainNote, name: string): number | undefined {
+  if (slow !== undefined) return new Map(slow).get(name);
+  // A note of 0.7.0 has only the sum over its queues.
+  return queues?.length === 1 ? report?.abandoned : 0;
 }
 
 function lastOf(drains: readonly DrainNote[], name: string): DrainNote | undefined {
@@ -75,9 +89,14 @@ function knownDrains(readings: ReadonlyMap<string, QueueReading>, declared: read
   const notes = [...readings.values()].flatMap(({ drainNote }) => fromNote(drainNote) ?? []).sort(byTime);
   const noteOf = new Map(declared.map((name) => [name, lastOf(notes, name)]));
   const ofHistories = joinDrains(parts).map((drain) => {
-    const reached = parts.filter(({ id }) => id === drain.id).map(({ name }) => name);
+    const own = parts.filter(({ id }) => id === drain.id);
+    const reached = own.map(({ name }) => name);
+    const slow = own
+      .filter(({ report }) => report.stopped === "time" || report.abandoned > 0)
+      .map(({ name, report }) => [name, report.abandoned] as const);
     const shared = new Set(reached.filter((name) => noteOf.has(name)).map((name) => noteOf.get(name)));
-    return { ...drain, queues: [...reached, ...declared.filter((name) => shared.has(noteOf.get(name)))] };
+    const queues = [...reached, ...declared.filter((name) => shared.has(noteOf.get(name)))];
+    return { ...drain, slow, queues };
   });
   return [...ofHistories, ...notes].sort(byTime);
 }

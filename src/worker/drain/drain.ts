@@ -201,5 +201,5 @@ async function openAndDrain(
   const unopened = loop.state.queues.length + idle.count < queues.length ? "requests" : undefined;
   const cause = isOutOfTime ? "time" : signal?.aborted ? "signal" : unopened;
   const report = await buildReport(loop, { ...loopDeps, countsLeft, idle }, cause);
-  return await recordEnd({ ...loopDeps, memos }, loop.recorders, report, idle.drainNote);
+  return await recordEnd({ ...loopDeps, memos }, loop, report, idle.drainNote);
 }

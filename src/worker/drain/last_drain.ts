@@ -17,7 +17,12 @@ export interface LastDrain {
   readonly error?: string | undefined;
 }
 
+/** The queues whose own jobs used up a drain's time, each with the number of handlers that outlasted it. */
+export type SlowQueues = readonly (readonly [name: string, abandoned: number])[];
+
 export interface DrainNote extends LastDrain {
+  /** Set if the time was used up. Notes of 0.7.0 lack it. */
+  readonly slow?: SlowQueues | undefined;
   /** The drain's queues. Left out if they are many, and the note then counts for all. */
   readonly queues?: readonly string[] | undefined;
   /** Pairs of a queue's name and its memo, newest first. See `memos.ts`. */
@@ -32,7 +37,7 @@ const MAX_NAMED_QUEUES = 50;
 
 /** Returns the note that replaces `stored`. It keeps the memos of queues that this drain has not run. */
 export function toNote(
-  drain: LastDrain,
+  drain: DrainNote,
   queues: readonly string[],
   stored: string | undefined,
   learned: QueueMemos = new Map(),
@@ -48,7 +53,8 @@ export function fromNote(text: string | undefined): DrainNote | undefined {
   try {
     const note: DrainNote = JSON.parse(text ?? "");
     const isWhole = typeof (note.report?.stopped ?? note.error) === "string" && Number.isFinite(note.at);
-    return isWhole && Array.isArray(note.queues ?? []) ? note : undefined;
+    const lists = [note.queues ?? [], ...(note.slow ?? [])];
+    return isWhole && lists.every(Array.isArray) ? note : undefined;
   } catch {
     return undefined;
   }

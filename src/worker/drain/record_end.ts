@@ -4,11 +4,13 @@
  * @module
  */
 import { BrokerError, BrokerRefusedError, shownReason } from "../../errors.ts";
+import { isRateLimited } from "../../loop/polling.ts";
 import type { BudgetView } from "../../loop/views.ts";
 import { settledWithin } from "../../util/async.ts";
 import type { HistoryRecorder } from "../history_recorder.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
-import { isNews, type LastDrain, type QueueMemos, toNote } from "./last_drain.ts";
+import type { WorkerLoop } from "../worker_loop.ts";
+import { type DrainNote, isNews, type QueueMemos, type SlowQueues, toNote } from "./last_drain.ts";
 import type { DrainReport } from "./report.ts";
 
 /** The longest time that a drain waits for these writes, in milliseconds. */
@@ -27,14 +29,17 @@ type RecordDeps = Pick<WorkerLoopDeps, "broker" | "platform" | "queues" | "histo
  */
 export async function recordEnd(
   deps: RecordDeps,
-  recorders: readonly HistoryRecorder[],
+  loop: WorkerLoop,
   report: DrainReport,
   stored: string | undefined,
 ): Promise<DrainReport> {
   const { budget } = deps;
+  const { recorders } = loop;
+  const slow = report.stopped === "time" ? slowQueues(loop) : undefined;
   for (const recorder of recorders) recorder.warnOfRefusedEnds();
   const busy = recorders.filter(({ isBehind, notedEnd }) => isBehind || notedEnd !== undefined);
-  const writes = busy.length > 0 ? flushes(busy, report, budget) : notes(deps, { report }, stored);
+  const writes =
+    busy.length > 0 ? flushes(busy, report, budget, slow) : notes(deps, { report, slow }, stored);
   if (writes.length === 0) return report;
   await awaitWrites(deps, writes);
   return { ...report, requests: budget.requests.used, ms: Math.floor(budget.time.elapsedMs) };
@@ -51,23 +56,32 @@ export async function recordFailure(
   if (writes.length > 0) await awaitWrites(deps, writes);
 }
 
+function slowQueues({ state, queueEvents }: WorkerLoop): SlowQueues {
+  const limited = state.queues.filter(isRateLimited).map(({ name }) => name);
+  return queueEvents.flatMap(({ queue, counters: { started, abandoned } }) =>
+    abandoned > 0 || (started > 0 && !limited.includes(queue)) ? [[queue, abandoned] as const] : [],
+  );
+}
+
 function flushes(
   busy: readonly HistoryRecorder[],
   { stopped }: DrainReport,
   budget: BudgetView,
+  slow: SlowQueues = [],
 ): Promise<void>[] {
+  const endOf = ({ queueName }: HistoryRecorder): DrainReport["stopped"] =>
+    slow.length === 0 || slow.some(([name]) => name === queueName) ? stopped : "empty";
+  const due = busy.filter((one) => one.isBehind || (one.notedEnd !== endOf(one) && one.notedEnd !== "empty"));
   // One queue with the right reason is enough, because readers prefer every other reason to "empty".
-  let due = busy.filter(
-    ({ isBehind, notedEnd }) => isBehind || (notedEnd !== stopped && notedEnd !== "empty"),
-  );
-  if (due.length === 0 && !busy.some(({ notedEnd }) => notedEnd === stopped)) due = busy.slice(0, 1);
+  const ended = busy.filter((one) => endOf(one) === stopped);
+  if (!ended.some((one) => due.includes(one) || one.notedEnd === stopped)) due.unshift(...ended.slice(0, 1));
   const affordable = due.filter((_, index) => !budget.isRemote || budget.requests.has(index + 1));
-  return budget.time.leftMs > 0 ? affordable.map((one) => one.flush(stopped)) : [];
+  return budget.time.leftMs > 0 ? affordable.map((one) => one.flush(endOf(one))) : [];
 }
 
 function notes(
   { broker, platform, queues, history, memos, budget: { requests } }: RecordDeps,
-  end: Omit<LastDrain, "at">,
+  end: Omit<DrainNote, "at">,
   stored: string | undefined,
 ): Promise<void>[] {
   const drain = { at: Math.round(platform.wallNow()), ...end };

@@ -18,6 +18,10 @@ export const DRAIN_ENDS: Readonly<Record<DrainReport["stopped"], string>> = {
   jobs: "It ran as many jobs as it may",
 };
 
+export const NO_DRAIN_YET =
+  "No drain has been recorded yet. That is normal just after the first deploy, or if a worker runs the jobs";
+export const ADD_CRON = "Otherwise, export jobs.scheduled, and set triggers.crons in wrangler's settings";
+
 /** Returns when and why a drain ended, without a full stop. */
 export function lastDrainWords({ at, report, error }: LastDrain, now: number): string {
   const when = now - at < 1_000 ? "just now" : `${timeSpan(now - at)} ago`;

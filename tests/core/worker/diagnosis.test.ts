@@ -7,20 +7,22 @@ import { ObservedMemory } from "../../support/observed_memory.ts";
 
 const MINUTE = 60_000;
 const mails = queue<number>("mails");
+const videos = queue<number>("videos");
 
 /** A job takes as many milliseconds as its body says. */
-async function app(times: readonly number[], options = {}, delay = 0) {
+async function app(times: readonly number[], options = {}, delay = 0, videoTimes = []) {
   const { broker, engine, platform, producer } = new ObservedMemory();
   const warnings: unknown[] = [];
   const handler = ({ body }) => new Promise<void>((end) => void (body >= 0 && platform.setTimer(body, end)));
   const definition = createJobs({
-    queues: [mails.handle(handler, options)],
+    queues: [mails.handle(handler, options), videos.handle(handler)],
     log: (level, message, fields) => void (level === "warn" && warnings.push([message, fields])),
   }).worker();
   await producer.enqueueMany(
     mails,
     times.map((body, n) => ({ body, id: `job-${n}`, delay })),
   );
+  for (const ms of videoTimes) await producer.enqueue(videos, ms);
   async function diagnosisIn(definition, broker) {
     const api = createApp({ definition, broker, platform, requireToken: false });
     const response = await platform.run(Promise.resolve(api.request("http://localhost/v1/queues")));
@@ -69,8 +71,9 @@ test("a delayed job is late from its due time", async () => {
 
 test.each([
   ["behind", "concurrency", 1_000, { limits: { rate: { jobs: 100, per: "1s" } } }],
+  ["limits", "limits.running", 1_000, { concurrency: 4, limits: { running: 2 } }],
   ["limits", "limits.rate", 10, { limits: { rate: { jobs: 1, per: "10s" } } }],
-])("a worker with a rate is %s", async (cause, fix, ms, options) => {
+])("a worker with a limit is %s: %s", async (cause, fix, ms, options) => {
   const { start, pass, diagnosis } = await app(many(ms), options);
   await start();
   await pass(7.01);
@@ -106,3 +109,15 @@ test("an app without the handler first advises to start the worker that has it",
     fix: expect.stringMatching(/^Start the worker/),
   });
 });
+
+test.each([HANGS, 1_000])(
+  "jobs of %d ms that use up a cron's time do not hide another queue's rate",
+  async (ms) => {
+    for (let maxTime = 20_000; maxTime < 21_000; maxTime += 70) {
+      const limits = { rate: { jobs: 1, per: "1s" } };
+      const { drain, pass, diagnosis } = await app(Array(50).fill(10), { limits }, 0, Array(50).fill(ms));
+      await pass(6);
+      expect([(await drain({ maxTime })).stopped, (await diagnosis()).cause]).toEqual(["time", "limits"]);
+    }
+  },
+);

@@ -6,6 +6,7 @@
 import { ADAPTERS } from "./adapters.ts";
 import { COMMANDS } from "./commands.ts";
 import { CORE } from "./core.ts";
+import { DIAGNOSIS } from "./diagnosis.ts";
 import { HTTP } from "./http.ts";
 import type { Mutant } from "./mutant.ts";
 import { NATS } from "./nats.ts";
@@ -79,6 +80,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SCHEDULES,
   ...ADAPTERS,
   ...NATS,
+  ...DIAGNOSIS,
   ...HTTP,
   ...COMMANDS,
   ...WORKERS,

@@ -6,6 +6,7 @@
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Problem, ProblemKind, Remedy } from "../../../../producer/problems.ts";
+import { ADD_CRON, NO_DRAIN_YET } from "../../../../worker/drain/report_words.ts";
 import type { QueueProblems } from "../../../problems.ts";
 import { type ApiError, call, queuePath, usePolled } from "../api.ts";
 import { type BoardQueue, concernsOf, total } from "../board.ts";
@@ -102,6 +103,7 @@ export function ProblemList({ queues, lastDrain, searchError, isStale }: Problem
   const diagnosed = queues.filter(({ diagnosis }) => diagnosis !== undefined);
   const troubled = new Set([...diagnosed, ...concerns, ...groups].map(({ queue }) => queue)).size;
   const isFine = checks !== undefined && !isStale && !storeError && troubled + gaps.length === 0;
+  const awaitsCron = isFine && queues.some((one) => one.awaitsCron);
   const hidden = isWhole
     ? 0
     : total([diagnosed, concerns, groups].map(({ length }) => Math.max(0, length - FIRST)));
@@ -109,11 +111,13 @@ export function ProblemList({ queues, lastDrain, searchError, isStale }: Problem
 
   let title = checks === undefined ? "Checking the queues…" : "Not everything could be checked";
   if (isFine) title = `${own.length === 1 ? "The queue is" : `All ${own.length} queues are`} fine`;
+  if (awaitsCron) title = "Waiting for the first cron";
   if (troubled > 0) title = `${counted(troubled, "queue")} need${troubled === 1 ? "s" : ""} a look`;
   if (storeError) title = "The broker refuses writes";
   return (
     <section class="concerns">
       <h1 tabIndex={-1}>{title}</h1>
+      {awaitsCron && <p class="intro">{`${NO_DRAIN_YET}. ${ADD_CRON}.`}</p>}
       {isFine && <p class="intro">Nothing is failing, blocked, paused or more than five minutes late.</p>}
       {storeError && <p class="cause">{firstLine(storeError, 500)}</p>}
       <Diagnoses queues={diagnosed.slice(0, most)} />
