@@ -8,6 +8,7 @@ import type { Finding } from "../../../src/diagnostics.ts";
 import { FINDING_STATUSES, ok } from "../../../src/diagnostics.ts";
 import { CHECK_NAMES, doctor } from "../../../src/producer/doctor/doctor.ts";
 import { describeBroker } from "../../brokers/spec.ts";
+import { announceBroker } from "../broker_notice.ts";
 import { type Context, defineCommand, FAILED } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { printable } from "../printable.ts";
@@ -60,7 +61,7 @@ read from EDDY_HTTP_TOKEN, or else from EDDY_TOKEN.`,
 });
 
 async function localDoctor(
-  flags: QueueFlags & { readonly broker: string | undefined },
+  flags: QueueFlags & { readonly broker: string | undefined; readonly json: boolean },
   context: Context,
   onProgress: (findings: readonly Finding[]) => void,
 ): Promise<Diagnosis> {
@@ -72,6 +73,7 @@ async function localDoctor(
     } catch (error) {
       throw new UsageError(`${(error as Error).message}. To check a Worker, pass its address with --url`);
     }
+    announceBroker(context, flags, spec);
     // Without this, a signal would end the process before the scratch queue is deleted.
     const stop = new AbortController();
     const forget = platform.onStop((signal) => stop.abort(new StoppedError(signal, "before the last check")));

@@ -3,14 +3,19 @@
  *
  * @module
  */
-import type { BrokerQueue } from "../../broker.ts";
+import type { BrokerQueue, QueueSizes } from "../../broker.ts";
 import { type Finding, failed, ok, skipped, warning } from "../../diagnostics.ts";
 import { QueueAbsentError } from "../../errors.ts";
 import { FAULTS } from "../../worker/diagnosis/causes.ts";
-import { type DiagnosedApp, diagnoseQueues } from "../../worker/diagnosis/diagnose_queues.ts";
-import { lastDrainWords } from "../../worker/drain/report_words.ts";
+import {
+  type DiagnosedApp,
+  diagnoseQueues,
+  type QueueCondition,
+} from "../../worker/diagnosis/diagnose_queues.ts";
+import { fromNote } from "../../worker/drain/last_drain.ts";
+import { ADD_CRON, lastDrainWords, NO_DRAIN_YET } from "../../worker/drain/report_words.ts";
 import { type QueueReading, readQueue } from "../../worker/history/activity.ts";
-import { failedFinding } from "./failure.ts";
+import { failedFinding, reasonOf } from "./failure.ts";
 
 const CHECK = "backlog";
 
@@ -21,37 +26,76 @@ export interface Backlog {
 }
 
 /** Opens one of the user's queues and reads it. Never rejects. */
-export async function readBacklog({ broker }: DiagnosedApp, queue: BrokerQueue): Promise<Backlog> {
+export async function readBacklog(app: DiagnosedApp, queue: BrokerQueue): Promise<Backlog> {
   const { name } = queue;
   try {
     await queue.open();
-    const reading = await readQueue(broker, queue);
+    const reading = await readQueue(app.broker, queue);
     const { sizes } = reading;
     const otherwise = sizes
-      ? ok(CHECK, `Queue ${name}: ${sizes.ready} ready, ${sizes.held} running`)
+      ? ok(CHECK, `Queue ${name}: ${sizes.ready} ready, ${sizes.held} running${otherCounts(sizes)}`)
       : skipped(CHECK, `The broker cannot count the jobs of queue ${name}`);
     return { reading, otherwise };
   } catch (error) {
-    const isAbsent = error instanceof QueueAbsentError;
-    const otherwise = isAbsent ? ok(CHECK, `Queue ${name} is not created yet`) : failedFinding(CHECK, error);
-    return { reading: { sizes: null }, otherwise };
+    const unread = (otherwise: Finding): Backlog => ({ reading: { sizes: null }, otherwise });
+    if (error instanceof QueueAbsentError) return unread(ok(CHECK, `Queue ${name} is not created yet`));
+    if (isOwn(app, name)) return unread(failedFinding(CHECK, error));
+    return unread(skipped(CHECK, `Queue ${name} is not this app's, and was not read. ${reasonOf(error)}`));
   }
 }
 
-/** Returns a finding for each queue, after one for the last drain if that is known. */
+/**
+ * Returns a finding for each queue, after one for the last drain if that is known.
+ *
+ * @param reported a queue that an earlier report has covered. Only its record of the last drain is needed.
+ */
 export async function checkBacklogs(
   app: DiagnosedApp,
   backlogs: ReadonlyMap<string, Backlog>,
+  reported?: string,
 ): Promise<Finding[]> {
   const readings = new Map([...backlogs].map(([name, { reading }]) => [name, reading]));
   const conditions = await diagnoseQueues(app, readings);
-  const findings = [...backlogs].map(([name, { otherwise }]) => {
-    const diagnosis = conditions.get(name)?.diagnosis;
-    if (diagnosis === undefined || otherwise.status === "failed") return otherwise;
-    const finding = FAULTS.some((cause) => cause === diagnosis.cause) ? failed : warning;
-    return finding(CHECK, `Queue ${name}: ${diagnosis.message}`, diagnosis.fix);
+  const queues = [...backlogs]
+    .filter(([name]) => name !== reported)
+    .map(([name, backlog]) => ({ name, ...backlog, ...conditions.get(name) }));
+  // The drains of another app name none of this app's queues. Its rare cron must not fail `--strict` here.
+  const ofOtherApps = [...readings.values()].flatMap(({ drainNote }) => {
+    const names = fromNote(drainNote)?.queues ?? [];
+    return names.some((name) => isOwn(app, name)) ? [] : names;
   });
-  const drains = [...conditions.values()].flatMap(({ lastDrain }) => lastDrain ?? []);
+  const findings = queues.map(({ name, reading: { sizes }, otherwise, diagnosis }) => {
+    if (diagnosis === undefined || otherwise.status === "failed") return otherwise;
+    const isFault = FAULTS.some((cause) => cause === diagnosis.cause);
+    const finding = isFault ? failed : ofOtherApps.includes(name) ? skipped : warning;
+    const counts = sizes?.dead || sizes?.delayed ? ` (${sizes.held} running${otherCounts(sizes)})` : "";
+    return finding(CHECK, `Queue ${name}: ${diagnosis.message}${counts}`, diagnosis.fix);
+  });
+  const own = queues.filter(({ name }) => isOwn(app, name));
+  return [...checkLastDrain(own, app.platform.wallNow()), ...findings];
+}
+
+function checkLastDrain(queues: readonly (Backlog & QueueCondition)[], now: number): Finding[] {
+  if (queues.some(({ awaitsCron }) => awaitsCron)) return [skipped("drains", NO_DRAIN_YET, ADD_CRON)];
+  // Beside a backlog, a drain that found no job is an earlier one, or that of another object.
+  const hasBacklog = queues.some(({ reading }) => reading.sizes?.ready);
+  const drains = queues.flatMap(({ lastDrain }) => lastDrain ?? []);
   const [last] = drains.sort((a, b) => b.at - a.at);
-  return last?.report ? [ok("drains", lastDrainWords(last, app.platform.wallNow())), ...findings] : findings;
+  const isShown = last?.report && !(hasBacklog && last.report.stopped === "empty");
+  return isShown ? [ok("drains", lastDrainWords(last, now))] : [];
+}
+
+/** Returns the counts that are usually 0, each after a comma. */
+function otherCounts({ delayed, dead, paused }: QueueSizes): string {
+  const parts = [
+    delayed > 0 && `${delayed} retrying or delayed`,
+    dead > 0 && `${dead} failed`,
+    paused && "paused",
+  ];
+  return parts.map((part) => (part ? `, ${part}` : "")).join("");
+}
+
+/** True if the app declares the queue, or if its code is unknown. */
+function isOwn({ definition }: DiagnosedApp, name: string): boolean {
+  return definition?.queues.some(({ handler }) => handler.queue.name === name) ?? true;
 }

@@ -49,6 +49,8 @@ const LEFT_BEHIND_MS = 600_000;
 const CHECK_REQUESTS = 36;
 /** The most requests that the check of one backlog needs. */
 const BACKLOG_REQUESTS = 6;
+/** With fewer requests left for the list of queues, the next run makes it. */
+const LIST_REQUESTS = 30;
 /** Checks leave this many requests for their clean-up, and for the app's own upkeep. */
 const SPARE_REQUESTS = 8;
 
@@ -71,9 +73,12 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
       findings.push(failedFinding("connection", error), ...rest);
       return report();
     }
-    listed = await listQueues(options);
-    // These go first, because they may take up the last queues that a plan allows.
-    if (diagnostics) findings.push(...(await deleteLeftBehind(listed.queues, diagnostics, platform)));
+    // These go first, because they may take up the last queues that a plan allows. Deleting them takes an
+    // unknown number of requests.
+    if (diagnostics && lastRequest === Infinity) {
+      listed = await listQueues(options, Infinity);
+      findings.push(...(await deleteLeftBehind(listed.queues, diagnostics, platform)));
+    }
   }
 
   let at = cursor;
@@ -94,20 +99,27 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
     at += 1;
   }
   findings.push(...sumOfCleanUps(cleanUps));
-  if (at < CHECK_NAMES.length) return report(at);
+  const forList = lastRequest - broker.requests - 2 * BACKLOG_REQUESTS;
+  if (at < CHECK_NAMES.length || (at > cursor && forList < LIST_REQUESTS)) return report(at);
 
-  listed ??= await listQueues(options);
-  if (cursor < CHECK_NAMES.length) findings.push(...listed.findings);
+  listed ??= await listQueues(options, Math.max(1, forList));
+  if (cursor <= CHECK_NAMES.length) findings.push(...listed.findings);
   const declared = definition?.queues.map(({ handler }) => handler.queue.name) ?? [];
   const backlogs = new Map<string, Backlog>();
   const queues = [...new Set([...declared, ...listed.queues.filter(isUsersQueue)])];
-  for (const name of queues.slice(at - CHECK_NAMES.length)) {
-    if (signal?.aborted || (at > cursor && broker.requests + BACKLOG_REQUESTS > lastRequest)) break;
+  const read = async (name: string): Promise<void> => {
     const queue = broker.queue(name, { ...SCRATCH_SETTINGS, create: false });
     backlogs.set(name, await readBacklog(options, queue));
+  };
+  // The first queue records the last drain for all.
+  const reported = at > CHECK_NAMES.length ? declared[0] : undefined;
+  if (reported !== undefined) await read(reported);
+  for (const name of queues.slice(at - CHECK_NAMES.length)) {
+    if (signal?.aborted || (at > cursor && broker.requests + BACKLOG_REQUESTS > lastRequest)) break;
+    await read(name);
     at += 1;
   }
-  findings.push(...(await checkBacklogs(options, backlogs)));
+  findings.push(...(await checkBacklogs(options, backlogs, reported)));
   return report(at < CHECK_NAMES.length + queues.length && !signal?.aborted ? at : undefined);
 }
 
@@ -138,15 +150,14 @@ interface Listed {
   readonly queues: readonly string[];
 }
 
-async function listQueues({ broker, platform }: DoctorOptions): Promise<Listed> {
+async function listQueues({ broker }: DoctorOptions, maxRequests: number): Promise<Listed> {
   const unlisted = (why: string): Listed => ({
     findings: [skipped("backlog", `Queues that the worker does not declare were not checked. ${why}`)],
     queues: [],
   });
   if (broker.queues === undefined) return unlisted(`The ${broker.name} broker cannot list queues`);
-  if (Number.isFinite(platform.limits.requests)) return unlisted("Listing them may take too many requests");
   try {
-    return { findings: [], queues: await broker.queues(SCRATCH_SETTINGS.requestTimeoutMs) };
+    return { findings: [], queues: await broker.queues(SCRATCH_SETTINGS.requestTimeoutMs, maxRequests) };
   } catch (error) {
     return unlisted(reasonOf(error));
   }

@@ -31,6 +31,7 @@ test("in a Worker's project, the default file gets a warning", async () => {
   await using folder = await scratch({ "wrangler.jsonc": "{}" });
   const errors = async (...args: string[]) => (await eddy(args, { cwd: folder.path })).err;
   expect(await errors("enqueue", "q", "1", "--json")).toMatch(/Worker never reads.\n.*--url/);
+  expect(await errors("doctor")).toContain("Worker never reads");
   expect(await errors("pause", "q")).toContain("Worker never reads");
   expect(await errors("pause", "q", "--broker=sqlite:eddy.sqlite")).toBe("");
 });
