@@ -32,6 +32,8 @@ export interface WorkerdOptions {
   readonly rules?: Rules;
   /** Plugins for bundling the module. */
   readonly plugins?: readonly BunPlugin[];
+  /** Keeps the bundles of this module, for a test that starts it often. */
+  readonly bundles?: Map<string, string>;
   /** Compatibility flags, as in wrangler.toml. A bundle with Node's modules needs `nodejs_compat`. */
   readonly flags?: readonly string[];
   /** The loopback port, which stays the same after a restart. Default: a free one each time. */
@@ -81,7 +83,9 @@ export class Workerd {
   /** Bundles the module and starts workerd with it. */
   static async start(options: WorkerdOptions): Promise<Workerd> {
     const folder = options.folder ?? mkdtempSync(join(tmpdir(), "eddy-workerd-"));
-    const bundle = await bundleOf(options, folder);
+    const key = JSON.stringify([options.objects, options.rules, options.flags]);
+    const bundle = options.bundles?.get(key) ?? (await bundleOf(options, folder));
+    options.bundles?.set(key, bundle);
     const workerd = new Workerd(
       convertV4MiniflareOptions({
         // Miniflare would download the values of `request.cf` otherwise.

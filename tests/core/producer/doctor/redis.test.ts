@@ -117,7 +117,7 @@ test("a wrong token is reported once", async () => {
 
 test.each([1, 30] as const)("the template for Workers passes with %i queues on the free plan", async (n) => {
   const { url, token } = redis.gateway;
-  for (let at = 0; at < n; at++) await queueWithJobs(redis.connect(), `queue-${at}`);
+  for (let at = 0; at < n; at++) await queueWithJobs(redis.connect(), n > 1 ? `queue-${at}` : "greetings");
   // A script that Redis does not know costs a second request.
   await send("SCRIPT FLUSH");
   const before = await keys();
