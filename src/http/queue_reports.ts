@@ -68,7 +68,8 @@ interface Selection {
   /** Selects queues by their index in the whole list. */
   readonly isSelected: (index: number) => boolean;
   readonly withRuns?: boolean;
-  readonly withOthers?: boolean;
+  /** By default, the list has only queues that the other routes accept. Callers loop over it. */
+  readonly withOthers?: boolean | undefined;
 }
 
 type Reading = QueueReading & Pick<QueueReport, "queue" | "runs" | "error">;
@@ -82,7 +83,7 @@ type Complete = (queue: string, reading: QueueReading) => Promise<Reading>;
  */
 export async function reportQueues(
   { registry, platform, worker, history }: QueueRouteOptions,
-  { isSelected, withRuns = true, withOthers = true }: Selection,
+  { isSelected, withRuns = true, withOthers = registry.servesOthers }: Selection,
 ): Promise<QueueReports> {
   const stats = new Map(worker?.stats().map((one) => [one.queue, one]));
   const { names, showsHistory } = registry;

@@ -43,7 +43,7 @@ import type { ReportHistory } from "./stored_history.ts";
 export const QUEUES_PARAMETERS = options({
   cursor: v.optional(wholeText(0), "0"),
   minutes: v.optional(wholeText(1, MAX_MINUTES)),
-  undeclared: v.optional(oneOf(["true", "false"]), "true"),
+  undeclared: v.optional(oneOf(["true", "false"])),
   runs: v.optional(oneOf(["true", "false"]), "true"),
 });
 /** A parameter that is false unless it is given, such as `bodies`. */
@@ -88,7 +88,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     const { queues, stored, next, searched, searchError } = await reportQueues(routeOptions, {
       isSelected: (index) => index >= cursor,
       withRuns: runs === "true",
-      withOthers: undeclared === "true",
+      withOthers: undeclared && undeclared === "true",
     });
     const history = minutes && reportHistory(stored, minutes);
     return c.json({

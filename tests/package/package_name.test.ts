@@ -11,17 +11,21 @@ const FROM_REGISTRY = [
   /"bunx (?:-\S+ )*eddy/,
 ];
 
-test.each(["*.md", "docs/*.md", "docs/*/*.md", "docs/reference/*/*.md", "templates/*/*", "tools/create-eddy/*"])(
-  "%s",
-  async (pattern) => {
-    const paths = [...new Bun.Glob(pattern).scanSync(ROOT)];
-    expect(paths).not.toBeEmpty();
-    for (const path of paths) {
-      const lines = (await Bun.file(`${ROOT}/${path}`).text()).split("\n");
-      expect(
-        lines.filter((line) => FROM_REGISTRY.some((one) => one.test(line))),
-        path,
-      ).toEqual([]);
-    }
-  },
-);
+test.each([
+  "*.md",
+  "docs/*.md",
+  "docs/*/*.md",
+  "docs/reference/*/*.md",
+  "templates/*/*",
+  "tools/create-eddy/*",
+])("%s", async (pattern) => {
+  const paths = [...new Bun.Glob(pattern).scanSync(ROOT)];
+  expect(paths).not.toBeEmpty();
+  for (const path of paths) {
+    const lines = (await Bun.file(`${ROOT}/${path}`).text()).split("\n");
+    expect(
+      lines.filter((line) => FROM_REGISTRY.some((one) => one.test(line))),
+      path,
+    ).toEqual([]);
+  }
+});

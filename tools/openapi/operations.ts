@@ -144,7 +144,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Queues",
     summary: "Returns the sizes and counters of all queues",
     description:
-      "Up to 100 queues that the worker does not declare come last, unless `undeclared` is false. They can be read and changed, but take no new jobs. A Cloudflare Worker lists only those that nothing drains, and gives no access to their jobs.",
+      "Up to 100 queues that the worker does not declare come last, unless `undeclared` is false. They can be read and changed, but take no new jobs. A Cloudflare Worker lists them only if `undeclared` is true and nothing drains them, and gives no access to their jobs.",
     parameters: QUEUES_PARAMETERS,
     responses: { 200: response.QUEUES },
   },

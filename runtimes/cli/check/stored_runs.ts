@@ -13,7 +13,7 @@ import { type StoredQueue, type StoredRun, storedRuns } from "../../../src/workf
 import type { Io } from "../io.ts";
 import { allQueues, openQueue } from "../queues.ts";
 import { type Api, ApiError, request } from "../store/api.ts";
-import { apiStore, servedQueues } from "../store/api_store.ts";
+import { apiStore, queueReports } from "../store/api_store.ts";
 
 /** The most jobs that the HTTP API lists. */
 export const MAX_LISTED = 1_000;
@@ -42,7 +42,7 @@ export async function queuesOfBroker(
 
 /** Returns the queues of the deployed app. */
 export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
-  return (await servedQueues(api)).map(({ queue: name, sizes }) => ({
+  return (await queueReports(api, [])).map(({ queue: name, sizes }) => ({
     name,
     async list(state, withSteps) {
       const queue = await apiStore(api, []).open(name, false);

@@ -38,7 +38,7 @@ export function apiStore(api: Api, named: readonly string[]): Store {
       });
     },
     async schedules() {
-      const names = named.length > 0 ? named : (await servedQueues(api)).map(({ queue }) => queue);
+      const names = named.length > 0 ? named : (await queueReports(api, [])).map(({ queue }) => queue);
       const all: QueueSchedules[] = [];
       for (const queue of names) all.push({ queue, schedules: await apiQueue(api, queue).schedules() });
       return all;
@@ -86,11 +86,6 @@ export async function queueReports(api: Api, named: readonly string[]): Promise<
     if (report !== undefined) return report;
     throw new CommandError(`The worker has no queue "${name}". ${didYouMean(name, names)}`);
   });
-}
-
-/** Returns the reports of the queues whose jobs and schedules the API gives access to. */
-export async function servedQueues(api: Api): Promise<readonly QueueReport[]> {
-  return (await queueReports(api, [])).filter(({ served }) => served !== false);
 }
 
 function apiQueue(api: Api, name: string): ManagedQueue {

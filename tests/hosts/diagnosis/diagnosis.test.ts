@@ -37,7 +37,7 @@ function settles(read) {
 }
 
 async function wrongInApi(origin, queues) {
-  const reply = await (await fetch(`${origin}/v1/queues`)).json();
+  const reply = await (await fetch(`${origin}/v1/queues?undeclared=true`)).json();
   return queues.flatMap(({ name, owner, cause, says = "" }) => {
     const report = reply.queues?.find(({ queue }) => queue === name);
     const { diagnosis } = report ?? {};

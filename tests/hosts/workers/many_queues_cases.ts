@@ -52,7 +52,7 @@ export function manyQueuesCases(store: () => TemplateOptions, forgetScripts = ()
   test("a list that just fits has no cursor", async () => {
     await using app = await startTemplate({ ...store(), queues: 50 });
     await app.get("/v1/queues");
-    const list = await app.get<{ queues: unknown[] }>("/v1/queues?undeclared=false");
+    const list = await app.get<{ queues: unknown[] }>("/v1/queues");
     expect([Object.keys(list), list.queues.length]).toEqual([["queues"], 50]);
   });
 

@@ -44,7 +44,9 @@ describe.each(Object.keys(SERVERS))("%s", (name) => {
       await expectPage(app, "", "no handler", "1 queue needs a look");
       if (runner !== "a cron") return;
       await expectPage(app, "queues/old", "gives no access");
-      expect(await metricsOf(app)).toMatch(/undrained_seconds\{queue="old"\} [1-9]/);
+      // Scripts and alerts of earlier releases expect only the Worker's own queues.
+      expect(await metricsOf(app)).not.toContain('"old"');
+      expect((await app.json("/v1/queues")).queues).toHaveLength(3);
       expect((await run(app, "schedules")).code).toBe(0);
       for (const route of [
         "GET ready?bodies=true",
@@ -81,7 +83,7 @@ describe.each(Object.keys(SERVERS))("%s", (name) => {
     await started.promise;
     await using app = await deploy(server, 3);
     await app.scheduled();
-    expect(await app.json("/v1/queues")).toMatchObject({ queues: [{}, {}, {}], searched: 3 });
+    expect(await app.json("/v1/queues?undeclared=true")).toMatchObject({ queues: [{}, {}, {}], searched: 3 });
     await expectPage(app, "", "All 3 queues are fine");
 
     await server.refuseListing();
@@ -90,7 +92,7 @@ describe.each(Object.keys(SERVERS))("%s", (name) => {
       searchError: expect.stringMatching(/NOPERM|STREAM.NAMES/),
     });
     expect(await metricsOf(app)).toContain("eddy_broker_up 1\n");
-    await expectPage(app, "", "Not everything could be checked", "does not declare");
+    await expectPage(app, "", "All 3 queues are fine", "does not declare");
   });
 
   test("an unreadable queue takes no page away, unlike a broker that is down", async () => {
@@ -125,10 +127,10 @@ describe.each(Object.keys(SERVERS))("%s", (name) => {
     await server.addKeys?.(100_000);
     await strand(server.connect(), ["old", "older", "oldest"]);
     await using app = await deploy(server, count);
-    expect(causesIn(await app.json("/v1/queues?runs=false&minutes=60"))).toHaveLength(3);
+    expect(causesIn(await app.json("/v1/queues?runs=false&minutes=60&undeclared=true"))).toHaveLength(3);
     await app.json("/v1/queues/q1/problems");
     const measure = meter(server, (path) => app.json(path));
-    const unsearched = (path) => measure(path.replace(/(cursor=.*\d)$/, "$1&undeclared=false"));
+    const unsearched = (path) => measure(path.replace("undeclared=true", "undeclared=false"));
     for (const use of ["used", "wall", "forgotten"])
       expect((await costOfHour(measure, count, use)) / (await costOfHour(unsearched, count, use))).toBeWithin(
         1.001,
@@ -137,8 +139,8 @@ describe.each(Object.keys(SERVERS))("%s", (name) => {
     expect((await app.records()).filter(({ refused }) => refused > 0)).toEqual([]);
 
     const warm = (path) => app.json(path, { headers: { warm: "1" } });
-    await Promise.all([warm("/v1/queues"), warm("/v1/queues")]);
-    const again = await meter(server, warm)("/v1/queues?runs=false&cursor=0");
+    await Promise.all([1, 2].map(() => warm("/v1/queues?undeclared=true")));
+    const again = await meter(server, warm)("/v1/queues?runs=false&cursor=0&undeclared=true");
     expect(causesIn(again.reply)).toHaveLength(3);
     expect(again.cost).toBe((await unsearched("/v1/queues?runs=false&cursor=0")).cost);
   });

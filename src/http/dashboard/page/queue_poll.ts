@@ -46,7 +46,7 @@ export function queuePoll(
     const searches =
       others.some(({ served }) => served !== false) || (now() >= searchAt && readsUntilSearch <= 0);
     const withHistory = minutes !== undefined && now() >= historyAt;
-    const query = `${withHistory ? `&minutes=${minutes}` : ""}${searches ? "" : "&undeclared=false"}`;
+    const query = `${withHistory ? `&minutes=${minutes}` : ""}&undeclared=${searches}`;
     const pages: QueuePage[] = [];
     for (let cursor: number | undefined = 0; cursor !== undefined; cursor = pages.at(-1)?.cursor)
       pages.push(await get(`${path}?runs=false&cursor=${cursor}${query}`, signal));

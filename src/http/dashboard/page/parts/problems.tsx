@@ -99,10 +99,11 @@ export function ProblemList({ queues, lastDrain, searchError, isStale }: Problem
   const concerns = concernsOf(own);
   const storeError = checks?.find((check) => check.storeError)?.storeError;
   const gaps = gapsOf(queues, checks ?? []);
-  if (searchError) gaps.unshift(`Jobs may wait in queues that this app does not declare. ${searchError}`);
   const diagnosed = queues.filter(({ diagnosis }) => diagnosis !== undefined);
   const troubled = new Set([...diagnosed, ...concerns, ...groups].map(({ queue }) => queue)).size;
   const isFine = checks !== undefined && !isStale && !storeError && troubled + gaps.length === 0;
+  // Listing queues is an optional permission, so its lack is only noted.
+  if (searchError) gaps.unshift(`Jobs may wait in queues that this app does not declare. ${searchError}`);
   const awaitsCron = isFine && queues.some((one) => one.awaitsCron);
   const hidden = isWhole
     ? 0
