@@ -159,6 +159,9 @@ describe.each(RELEASES)("%s", (commit) => {
 
   if (hasShop)
     test("the shop's own tests", async () => {
+      // Since 99d39dbd, the shop is a package, whose install links the checkout.
+      if (isSince("99d39dbd"))
+        await sh("cd examples/shop; mkdir node_modules; ln -s ../../.. node_modules/eddy");
       expect(await sh("bun test ./examples/shop --timeout 60000")).toMatch(/ [1-9]\d* pass/);
     });
   else
