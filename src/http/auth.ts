@@ -122,7 +122,6 @@ export function assertFullAccess(c: Context): void {
 export function allowedBodies(c: Context, bodies: string, bodyStart: string): ShownBodies {
   if (bodies === "false" && bodyStart === "false") return false;
   assertFullAccess(c);
-  if (bodies === bodyStart) throw new Refusal(400, "invalid-option", "Use bodies or bodyStart, not both");
   return bodies === "true" || "start";
 }
 

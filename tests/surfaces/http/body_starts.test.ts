@@ -84,7 +84,7 @@ test("done jobs and single jobs have a start too", async () => {
   await app.jobs.drain();
   expect(await app.starts("done?bodyStart=true")).toEqual(STARTS);
   expect((await (await app.get("jobs/huge?bodyStart=true")).json()).bodyStart).toBe(STARTS.huge);
-  expect((await app.get("done?bodyStart=true&bodies=true")).status).toBe(400);
+  expect(await (await app.get("jobs/huge?bodyStart=true&bodies=true")).json()).toHaveProperty("body");
 });
 
 test("the starts take no more Redis commands, and large bodies stay in Redis", async () => {
