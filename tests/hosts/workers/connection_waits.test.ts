@@ -28,9 +28,12 @@ async function backlog(broker, objects, queues, options = {}) {
     Object.fromEntries((await ask("/v1/queues", now)).queues.map((one) => [one.queue, one]));
   /** Waits until the dashboard names the connections. Checks the doctor and the other queue, and returns the fix. */
   async function fix() {
-    await until("the dashboard names the connections", async () => {
+    await until("the dashboard names the connections, and has heard of both queues", async () => {
       await Bun.sleep(1_000);
-      return (await reports()).summaries.diagnosis?.message.includes("wait for connections");
+      const { summaries, local } = await reports();
+      // Each queue writes its first note after ten seconds or so, which the dashboard takes for five minutes.
+      const hasHeard = local.activity?.undrainedMs === undefined;
+      return hasHeard && summaries.diagnosis?.message.includes("wait for connections");
     });
     const { summaries, local } = await reports();
     expect(summaries.diagnosis.cause).toBe("behind");
