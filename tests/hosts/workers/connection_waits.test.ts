@@ -31,7 +31,7 @@ async function backlog(broker, objects, queues, options = {}) {
     await until("the dashboard names the connections, and has heard of both queues", async () => {
       await Bun.sleep(1_000);
       const { summaries, local } = await reports();
-      // Each queue writes its first note after ten seconds or so, which the dashboard takes for five minutes.
+      // The dashboard's clock is five minutes ahead, so a queue looks undrained until its first note.
       const hasHeard = local.activity?.undrainedMs === undefined;
       return hasHeard && summaries.diagnosis?.message.includes("wait for connections");
     });
