@@ -46,6 +46,11 @@ export function shownAddress(host: string, port: number): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
+/** Returns the response to a request that arrives after a stop. It could not be sure to finish. */
+export function stoppingResponse(): Response {
+  return new Response("Stopping", { status: 503, headers: { connection: "close" } });
+}
+
 /** Returns the error for an address that a server cannot listen on. */
 export function cannotListen({ host, port }: Address, cause: unknown): InvalidOptionError {
   return new InvalidOptionError(

@@ -10,6 +10,7 @@ import {
   type HttpServer,
   promisedServer,
   shownAddress,
+  stoppingResponse,
 } from "../address.ts";
 
 /**
@@ -49,6 +50,7 @@ export function serveHttp(
 }
 
 function listen(address: Address, fetch: FetchHandler, idleSeconds: number): HttpServer {
+  let stopping = false;
   let server: Bun.Server<undefined>;
   try {
     server = Bun.serve({
@@ -59,6 +61,7 @@ function listen(address: Address, fetch: FetchHandler, idleSeconds: number): Htt
       reusePort: false,
       idleTimeout: idleSeconds,
       async fetch(request, listening) {
+        if (stopping) return stoppingResponse();
         // Without a valid Host header a request has no URL. The health check of a load balancer may use
         // HTTP/1.0, which has no such header.
         if (request.url === HEALTH) return await fetch(new Request(`http://localhost${HEALTH}`, request));
@@ -80,6 +83,7 @@ function listen(address: Address, fetch: FetchHandler, idleSeconds: number): Htt
   return {
     url: `http://${shownAddress(address.host, server.port ?? address.port)}`,
     async stop(waitMs) {
+      stopping = true;
       let timer: ReturnType<typeof setTimeout> | undefined;
       const late = new Promise<void>((resolve) => {
         timer = setTimeout(resolve, waitMs);

@@ -10,7 +10,9 @@ import {
   type HttpServer,
   promisedServer,
   shownAddress,
+  stoppingResponse,
 } from "../address.ts";
+import { InFlight } from "../in_flight.ts";
 
 /**
  * Listens on an address. Needs `--allow-net` for it.
@@ -41,7 +43,7 @@ function listen(address: Address, fetch: FetchHandler): HttpServer {
         onError: () => new Response("Internal Server Error", { status: 500 }),
       },
       (request, info) => {
-        if (stopping) return new Response("Stopping", { status: 503, headers: { connection: "close" } });
+        if (stopping) return stoppingResponse();
         inFlight.add(info.completed);
         return fetch(request);
       },
@@ -52,37 +54,17 @@ function listen(address: Address, fetch: FetchHandler): HttpServer {
   return {
     url: `http://${shownAddress(address.host, server.addr.port)}`,
     async stop(waitMs) {
-      // Deno's own shutdown() cuts off request bodies that are still arriving, and has no time limit.
       stopping = true;
-      await inFlight.over(waitMs);
-      cut.abort();
-      await server.finished;
+      const deadline = performance.now() + waitMs;
+      // Deno's own shutdown() cuts off request bodies that are still arriving, so it comes second.
+      if (!(await inFlight.finish(waitMs))) {
+        cut.abort();
+        return await server.finished;
+      }
+      // Deno calls a response complete before it has written it. Only shutdown() waits for that.
+      inFlight.add(server.shutdown());
+      // After shutdown(), an abort would throw.
+      if (!(await inFlight.finish(Math.max(0, deadline - performance.now())))) server.unref();
     },
   };
-}
-
-/** The requests whose response is not sent completely. */
-class InFlight {
-  #count = 0;
-  #none: (() => void) | undefined;
-
-  add(completed: Promise<void>): void {
-    this.#count += 1;
-    const done = () => {
-      this.#count -= 1;
-      if (this.#count === 0) this.#none?.();
-    };
-    completed.then(done, done);
-  }
-
-  /** Waits until there are none, but not longer than `waitMs`. */
-  async over(waitMs: number): Promise<void> {
-    if (this.#count === 0) return;
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    await new Promise<void>((resolve) => {
-      this.#none = resolve;
-      timer = setTimeout(resolve, waitMs);
-    });
-    clearTimeout(timer);
-  }
 }

@@ -5,8 +5,16 @@
  */
 import { once } from "node:events";
 import type { Server } from "node:http";
-import type { AddressInfo } from "node:net";
-import { type Address, cannotListen, type FetchHandler, type HttpServer, shownAddress } from "../address.ts";
+import { type AddressInfo, Server as TcpServer } from "node:net";
+import {
+  type Address,
+  cannotListen,
+  type FetchHandler,
+  type HttpServer,
+  shownAddress,
+  stoppingResponse,
+} from "../address.ts";
+import { InFlight } from "../in_flight.ts";
 import { assertImported, refuseMissingPackage } from "../platform/shared/missing_package.ts";
 
 /**
@@ -20,10 +28,13 @@ export async function serveHttp(address: Address, fetch: FetchHandler): Promise<
   try {
     const { createAdaptorServer } = await import("@hono/node-server");
     assertImported("@hono/node-server", createAdaptorServer);
-    server = createAdaptorServer({ fetch, overrideGlobalObjects: false }) as Server;
+    const unlessStopped: FetchHandler = (...args) => (server.listening ? fetch(...args) : stoppingResponse());
+    server = createAdaptorServer({ fetch: unlessStopped, overrideGlobalObjects: false }) as Server;
   } catch (error) {
     return refuseMissingPackage("@hono/node-server", error, "node");
   }
+  const inFlight = new InFlight();
+  server.on("request", (_, response) => inFlight.add(once(response, "close")));
   server.listen(address.port, address.host);
   try {
     await once(server, "listening");
@@ -35,10 +46,11 @@ export async function serveHttp(address: Address, fetch: FetchHandler): Promise<
     url: `http://${shownAddress(address.host, port)}`,
     async stop(waitMs) {
       const closed = once(server, "close");
-      server.close();
-      const timer = setTimeout(() => server.closeAllConnections(), waitMs);
+      // The HTTP server's own close() cuts responses that are still being written.
+      TcpServer.prototype.close.call(server);
+      await inFlight.finish(waitMs);
+      server.close().closeAllConnections();
       await closed;
-      clearTimeout(timer);
     },
   };
 }
