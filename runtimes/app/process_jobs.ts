@@ -10,6 +10,7 @@ import { dashboardRoute } from "./dashboard_route.ts";
 import type { ObjectClass } from "./host.ts";
 import { jobsOn } from "./jobs.ts";
 import type { GivenOptions } from "./options.ts";
+import { commandHooks } from "./process/command_hooks.ts";
 import { processHost } from "./process/host.ts";
 
 /**
@@ -26,8 +27,8 @@ import { processHost } from "./process/host.ts";
  * @throws {InvalidOptionError} when an option is unknown or cannot be used.
  */
 export function createJobs(options: GivenOptions = {}): Jobs {
-  const { jobs, host, seam, waking } = jobsOn(processHost, options, newAsyncContext);
-  return {
+  const { jobs, host, seam, settings, waking } = jobsOn(processHost, options, newAsyncContext);
+  const app: Jobs = {
     ...jobs,
     dashboard(given = {}) {
       const route = waking.route(dashboardRoute(host, (own, tokens) => own.api(tokens), given));
@@ -40,4 +41,6 @@ export function createJobs(options: GivenOptions = {}): Jobs {
       }
     } as unknown as ObjectClass,
   };
+  if (settings.hasWorker) commandHooks().onCreate?.(app);
+  return app;
 }

@@ -14,6 +14,7 @@ import { asError } from "../../src/util/async.ts";
 import type { Jobs } from "../app/app_jobs.ts";
 import type { JobsOptions } from "../app/options.ts";
 import type { Partitions } from "../app/partition_options.ts";
+import { commandHooks } from "../app/process/command_hooks.ts";
 import { inCheckout } from "./checkout.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
@@ -33,8 +34,16 @@ const EXAMPLE = ownPath("examples/worker.ts");
 /** Matches URLs and brokers. */
 const BROKER_LIKE = /:\/\/|^(?:https?|wss?|rediss?|amqps?|nats|tls|sqlite|memory):/i;
 
-export interface LoadedWorker {
+type Exports = Readonly<Record<string, unknown>>;
+
+/** Takes a value from a module's exports, or from the jobs with handlers that were created while it loaded. */
+type ReadModule<T> = (exports: Exports, created: readonly Jobs[]) => T | Promise<T>;
+
+export interface LoadedWorker extends LoadedFile {
   readonly definition: WorkerDefinition;
+}
+
+interface LoadedFile {
   readonly file: string;
   /** True if there was no file, so that the example is used. */
   readonly isExample: boolean;
@@ -47,20 +56,39 @@ export type NamedBy = "FILE" | "--worker";
 const SLOW_MS = 5_000;
 
 /**
- * Loads a worker from the given file, else from the first of {@linkcode WORKER_FILES}, else, in Eddy's own
- * checkout, from its example. The default export is a worker's definition, or a function that returns one for
- * an environment. Otherwise any export can be the object from `createJobs`.
+ * Loads a worker. The file's default export is a worker's definition, or a function that returns one for an
+ * environment. Otherwise any export can be the object from `createJobs`.
  *
- * @param namedBy the argument or flag that messages name.
- * @throws {UsageError} when there is no such file.
- * @throws {CommandError} when the file cannot be loaded or exports no worker.
- * @throws {StoppedError} when a stop signal ends a slow load.
+ * @throws {CommandError} when the file exports no worker, and as {@linkcode loadFile} does.
  */
 export async function loadWorker(
   named: string | undefined,
   context: Context,
   namedBy: NamedBy = "FILE",
 ): Promise<LoadedWorker> {
+  const { value, ...loaded } = await loadFile(named, context, namedBy, (exports) =>
+    workerOf(exports, context),
+  );
+  if (value !== undefined) return { ...loaded, definition: value };
+  throw new CommandError(
+    `Could not load ${loaded.file}: it exports no jobs. Write \`export const jobs = createJobs({ queues })\``,
+  );
+}
+
+/**
+ * Imports the given file, else the first of {@linkcode WORKER_FILES}, else, in Eddy's own checkout, its example.
+ *
+ * @param namedBy the argument or flag that messages name.
+ * @throws {UsageError} when there is no such file.
+ * @throws {CommandError} when the file cannot be loaded.
+ * @throws {StoppedError} when a stop signal ends a slow load.
+ */
+export async function loadFile<T>(
+  named: string | undefined,
+  context: Context,
+  namedBy: NamedBy,
+  read: ReadModule<T>,
+): Promise<LoadedFile & { readonly value: T }> {
   const found = named ?? WORKER_FILES.find((file) => existsSync(file));
   if (found === undefined && !inCheckout()) {
     throw new UsageError(`No worker found: create ./worker.ts, or pass ${namedBy}`);
@@ -75,10 +103,9 @@ export async function loadWorker(
   }
   const fault = whyNoFile(file, shown);
   if (fault !== undefined) throw new UsageError(`Invalid ${namedBy}: ${fault}`);
-  let definition: WorkerDefinition | undefined;
   try {
-    const exported = await loadedUnlessStopped(exportOf(file, context), shown, context);
-    if (isDefinition(exported)) definition = exported;
+    const value = await loadedUnlessStopped(importFile(file, context, read), shown, context);
+    return { value, file: shown, isExample: found === undefined };
   } catch (thrown) {
     if (asError(thrown) instanceof StoppedError) throw thrown;
     const fault = importFault(thrown);
@@ -86,12 +113,6 @@ export async function loadWorker(
     if (fault !== undefined) throw new CommandError(`Could not load ${shown}: ${fault}`);
     throw new CommandError(`Could not load ${shown}: ${describe(thrown)}`, { cause: thrown });
   }
-  if (definition === undefined) {
-    throw new CommandError(
-      `Could not load ${shown}: it exports no jobs. Write \`export const jobs = createJobs({ queues })\``,
-    );
-  }
-  return { definition, file: shown, isExample: found === undefined };
 }
 
 /** Returns why this is not a worker's file, or undefined if it could be one. */
@@ -134,17 +155,37 @@ function isJobs(value: unknown): value is Jobs {
   return (value as Partial<Jobs> | null)?.kind === "eddy-jobs";
 }
 
-async function exportOf(file: string, { env, shell }: Context): Promise<unknown> {
+async function importFile<T>(file: string, { io, shell }: Context, read: ReadModule<T>): Promise<T> {
+  const hooks = commandHooks();
+  const created: Jobs[] = [];
+  hooks.onCreate = (jobs) => created.push(jobs as Jobs);
+  hooks.onStart = () => {
+    hooks.onStart = undefined;
+    io.err(
+      "Warning: your code calls jobs.start() when it is imported, so every command runs jobs. Put the call behind `if (import.meta.main)`",
+    );
+  };
   const importNatively = () => import(pathToFileURL(file).href);
-  const loading = shell.importFile?.(file, importNatively) ?? importNatively();
-  const module = (await loading) as { default?: unknown };
+  try {
+    return await read(
+      (await (shell.importFile?.(file, importNatively) ?? importNatively())) as Exports,
+      created,
+    );
+  } finally {
+    hooks.onCreate = undefined;
+    hooks.onStart = undefined;
+  }
+}
+
+async function workerOf(module: Exports, { env, shell }: Context): Promise<WorkerDefinition | undefined> {
   const jobs = [module.default, ...Object.values(module)].find(isJobs);
   partitionOptions.set(shell, jobs?.partitionsOption());
   if (jobs !== undefined && !isDefinition(module.default) && typeof module.default !== "function") {
     brokerOptions.set(shell, jobs.brokerOption());
     return jobs.worker();
   }
-  return typeof module.default === "function" ? await module.default(env) : module.default;
+  const exported = typeof module.default === "function" ? await module.default(env) : module.default;
+  return isDefinition(exported) ? exported : undefined;
 }
 
 /** Waits for a module. After {@linkcode SLOW_MS} it prints a note, and a stop signal ends the wait. */

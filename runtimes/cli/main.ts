@@ -13,6 +13,7 @@ import type { Shell } from "./shell.ts";
 
 export const COMMANDS: Commands = {
   init: () => import("./commands/init.ts"),
+  serve: () => import("./commands/serve.ts"),
   worker: () => import("./commands/worker.ts"),
   enqueue: () => import("./commands/enqueue.ts"),
   drain: () => import("./commands/drain.ts"),

@@ -15,14 +15,19 @@ const EVENTS = ["uncaughtException", "unhandledRejection"] as const;
  * removes the handlers.
  */
 export function logStrayFaults(log: LogSink): () => void {
-  // Must not throw, even if the error's getters do.
   const report = (thrown: unknown) =>
-    log("error", "The worker's code failed outside of any job. Await every promise in a handler", {
-      error: cutErrorText(describeThrown(thrown)),
-      at: placesOf(thrown as Error)[0],
-    });
+    log(
+      "error",
+      "The worker's code failed outside of any job. Await every promise in a handler",
+      faultFields(thrown),
+    );
   for (const event of EVENTS) process.on(event, report);
   return () => {
     for (const event of EVENTS) process.off(event, report);
   };
+}
+
+/** Returns the log fields for an error of the user's code. Never throws, even if the error's getters do. */
+export function faultFields(thrown: unknown): Record<string, unknown> {
+  return { error: cutErrorText(describeThrown(thrown)), at: placesOf(thrown as Error)[0] };
 }

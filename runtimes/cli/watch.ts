@@ -1,5 +1,5 @@
 /**
- * `worker --watch`: runs the command in a child process, and restarts that when a source file changes.
+ * `--watch`: runs the command in a child process, and restarts that when a source file changes.
  *
  * @module
  */

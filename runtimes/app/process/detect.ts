@@ -12,6 +12,7 @@ import { bunPlatform } from "../../platform/bun.ts";
 import { denoPlatform } from "../../platform/deno.ts";
 import { nodePlatform } from "../../platform/node.ts";
 import { DRAIN_MS } from "../host.ts";
+import { commandHooks } from "./command_hooks.ts";
 
 interface Invocation {
   waitUntil?(work: Promise<unknown>): void;
@@ -87,13 +88,14 @@ export function hostWithoutDisk(): string | undefined {
 /** The invocations that wait for a drain. Its jobs have no request's context, so they use one of these. */
 const waiting = new Map<Promise<unknown>, Invocation>();
 
-/** Asks a serverless host not to freeze the instance before the work is done. A server needs nothing. */
+/** Asks a serverless host, or `eddy serve`, to keep running until the work is done. */
 export function waitUntil(work: Promise<unknown>): boolean {
   const invocations = [
     globals[Symbol.for("@next/request-context")]?.get?.(),
     globals[Symbol.for("@vercel/request-context")]?.get?.(),
     globals.Netlify?.context,
     globals.EdgeRuntime,
+    commandHooks().server,
   ];
   const current = invocations.find((one) => one?.waitUntil) ?? [...waiting.values()].at(-1);
   if (current === undefined) return false;

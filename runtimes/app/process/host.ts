@@ -22,6 +22,7 @@ import { brokerWarnings } from "../broker_warnings.ts";
 import type { Host, RouteHandler, StartOptions, Tokens } from "../host.ts";
 import { brokerSpec, type Settings } from "../options.ts";
 import { variablesIn } from "../partition_options.ts";
+import { commandHooks } from "./command_hooks.ts";
 import { sharedConnection } from "./connections.ts";
 import { detectRuntime, hostWithoutDisk, waitUntil } from "./detect.ts";
 import { previewWarning, whyNoJobs } from "./previews.ts";
@@ -81,9 +82,13 @@ export function processHost(settings: Settings): ProcessHost {
     // As a callback it may get any argument, so other fields are not refused.
     async start(options?: StartOptions) {
       validateValue("on", v.optional(callable()), options?.on, "to start a worker");
+      const { onStart, server } = commandHooks();
+      onStart?.();
       // An error would keep a preview from serving its pages.
       const allowed = mayRunJobs() ? worker() : { ...worker(), queues: [] };
-      const log = allowed.log ?? (settings.partition ? logIn(settings.partition, consoleLog) : undefined);
+      const log =
+        allowed.log ??
+        (settings.partition ? logIn(settings.partition, server?.log ?? consoleLog) : server?.log);
       started = await session();
       return started.start(withListener({ ...allowed, log }, options?.on));
     },

@@ -20,11 +20,14 @@ import { withQuickStop } from "../../deno/deploy.ts";
 import { DRAIN_MS, type DrainOptions } from "../host.ts";
 import type { Settings } from "../options.ts";
 import { BackgroundDrains } from "./background_drains.ts";
+import { commandHooks } from "./command_hooks.ts";
 import type { SharedConnection } from "./connections.ts";
 import { hostVariable } from "./detect.ts";
 
 export class Session {
   readonly ports: { readonly broker: Broker; readonly platform: Platform };
+  /** Ends drains and streams. */
+  readonly stopping: AbortSignal;
   producer: Producer;
   /** The long-lived worker, once it has started. */
   running: RunningWorker | undefined;
@@ -54,10 +57,8 @@ export class Session {
     this.#newProducer = () => new Producer({ ...this.ports, log, requestTimeoutMs });
     this.ports = { broker: connection.broker, platform };
     this.producer = this.#newProducer();
-  }
-
-  get stopping(): AbortSignal {
-    return this.#stop.signal;
+    const { server } = commandHooks();
+    this.stopping = server ? AbortSignal.any([this.#stop.signal, server.stopping]) : this.#stop.signal;
   }
 
   async produce<T>(work: (producer: Producer) => Promise<T>, onClose?: () => void): Promise<T> {

@@ -6,14 +6,14 @@
 
 import type { Broker } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
-import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../../../src/errors.ts";
+import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
 import { createApp } from "../../../src/http/app.ts";
 import { assertReadToken, assertToken } from "../../../src/http/auth.ts";
 import type { LogSink } from "../../../src/log.ts";
 import { brokerBackoffMs } from "../../../src/util/async.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { launchWorker } from "../../../src/worker/worker.ts";
-import { type Address, type FetchHandler, type HttpServer, isLoopback, parseAddress } from "../../address.ts";
+import { type Address, type FetchHandler, type HttpServer, isLoopback } from "../../address.ts";
 import { describeBroker } from "../../brokers/spec.ts";
 import { harmless } from "../../platform/workers/console_log.ts";
 import {
@@ -28,7 +28,6 @@ import {
 import { EventLog } from "../event_log.ts";
 import { UsageError } from "../flags.ts";
 import { loadWorker } from "../load_worker.ts";
-import { printingLog } from "../log.ts";
 import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
 import {
   type AppOf,
@@ -36,6 +35,7 @@ import {
   type StartedWorkers,
   startInPartitions,
 } from "../partitions/worker.ts";
+import { addressOf, logOf, PROCESS_FLAGS } from "../process_flags.ts";
 import { checkSources, withBroker } from "../queues.ts";
 import { logStrayFaults } from "../stray_faults.ts";
 
@@ -77,19 +77,12 @@ node_modules and hidden folders. On Deno it needs -A.`,
       kind: "switch",
       help: "retry if the broker cannot be reached at the start",
     },
-    watch: { kind: "switch", help: "restart gracefully when a source file or a .env file changes" },
-    json: { kind: "switch", help: "log JSON lines" },
-    verbose: { kind: "switch", help: "also log each job and claim" },
+    ...PROCESS_FLAGS,
   },
   fileOptions: HANDLER_OPTIONS,
   async run(context, { flags, positionals }) {
     if (positionals.length > 1) throw new UsageError("Too many arguments: expected one FILE");
-    const log = printingLog({
-      json: flags.json,
-      least: flags.verbose ? "debug" : "info",
-      print: (line) => context.io.out(line),
-      wallNow: () => context.platform.wallNow(),
-    });
+    const log = logOf(flags, context);
     if (flags.watch) {
       const { runWatching } = await import("../watch.ts");
       return await runWatching(context, positionals[0], log);
@@ -177,14 +170,6 @@ function checkWithoutToken(context: Context, address: Address, log: LogSink): vo
 /** Returns a variable that Deno need not permit. */
 function optional({ env, shell }: Context, name: string): string | undefined {
   return (shell.permits?.("env", name) !== false && env[name]) || undefined;
-}
-
-function addressOf(flag: string): Address {
-  try {
-    return parseAddress(flag);
-  } catch (error) {
-    throw error instanceof InvalidOptionError ? new UsageError(error.message) : error;
-  }
 }
 
 interface Work {

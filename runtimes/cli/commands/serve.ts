@@ -1,0 +1,111 @@
+/**
+ * `serve`: serves an app's routes, and runs its jobs in the same process.
+ *
+ * @module
+ */
+import type { LogSink } from "../../../src/log.ts";
+import type { RunningWorker } from "../../../src/worker/worker.ts";
+import type { Address } from "../../address.ts";
+import { commandHooks } from "../../app/process/command_hooks.ts";
+import { InFlight } from "../../in_flight.ts";
+import { type Context, defineCommand, FAILED_HELP, HANDLER_OPTIONS, SIGNAL_EXITS } from "../command.ts";
+import { EventLog } from "../event_log.ts";
+import { UsageError } from "../flags.ts";
+import { type Entry, loadApp } from "../load_app.ts";
+import { addressOf, logOf, PROCESS_FLAGS } from "../process_flags.ts";
+import { faultFields, logStrayFaults } from "../stray_faults.ts";
+
+/** The same as wrangler's. */
+const DEFAULT_PORT = "8787";
+
+export default defineCommand({
+  name: "serve",
+  args: "[FILE]",
+  summary: "Serve an app's routes and run its jobs",
+  about: `FILE (default: ./worker.ts, .mts, .js or .mjs) has a default export with fetch(request, env, ctx), as a Cloudflare Worker does.
+It or one of its imports calls createJobs. EDDY_BROKER chooses the broker.
+
+After SIGTERM or SIGINT no new jobs or requests start. Running jobs, requests and the work of ctx.waitUntil
+may finish within the app's grace (default 10s).`,
+  exits: { 0: "stopped by a signal", 1: FAILED_HELP, ...SIGNAL_EXITS },
+  flags: {
+    http: {
+      kind: "text",
+      value: "[HOST:]PORT",
+      help: `listen on this address (default host 127.0.0.1, default port $PORT or ${DEFAULT_PORT})`,
+    },
+    ...PROCESS_FLAGS,
+  },
+  fileOptions: HANDLER_OPTIONS,
+  async run(context, { flags, positionals: [file, ...others] }) {
+    if (others.length > 0) throw new UsageError("Too many arguments: expected one FILE");
+    const log = logOf(flags, context);
+    if (flags.watch) return await (await import("../watch.ts")).runWatching(context, file, log);
+    await serve(file, addressOf(flags.http ?? defaultPort(context)), context, log);
+    return 0;
+  },
+});
+
+function defaultPort(context: Context): string {
+  const port = context.env.PORT || DEFAULT_PORT;
+  if (/^\d+$/.test(port) && Number(port) <= 65_535) return port;
+  throw new UsageError("Invalid PORT: expected a number up to 65535. To name a host, use --http HOST:PORT");
+}
+
+async function serve(
+  named: string | undefined,
+  address: Address,
+  context: Context,
+  log: LogSink,
+): Promise<void> {
+  const stopping = new AbortController();
+  const work = new InFlight();
+  const waitUntil = (promise: Promise<unknown>): void => {
+    const report = (error: unknown): void =>
+      log("error", "Work that was given to waitUntil has failed", faultFields(error));
+    work.add(Promise.resolve(promise).catch(report));
+  };
+  commandHooks().server = { log, stopping: stopping.signal, waitUntil };
+  const { file, entry, jobs } = await loadApp(named, context);
+  const { queues, graceMs } = jobs.worker();
+  log("info", "Starting", { app: file, queues: queues.map(({ handler }) => handler.queue.name).join(",") });
+  if (entry.scheduled !== undefined && entry.scheduled !== jobs.scheduled)
+    log("warn", "No cron calls your own `scheduled` here. Use the option schedules of createJobs", {});
+
+  logStrayFaults(log);
+  const events = new EventLog(context.platform, log);
+  context.atSecondSignal(() => events.heldBehind());
+  const signal = new Promise<string>((resolve) => context.platform.onStop(resolve));
+  const starting = Promise.withResolvers<RunningWorker>();
+  // Listen first. If the address is taken, no job may lose an attempt.
+  const server = await context.shell.serve(address, (request) => {
+    const response = starting.promise
+      .then(() => respond(entry, request, context.env, { waitUntil, passThroughOnException() {} }))
+      .catch((error) => {
+        log("error", "A request has failed", faultFields(error));
+        return new Response("Internal Server Error", { status: 500 });
+      });
+    // A route goes on even if its caller hangs up.
+    work.add(response);
+    return response;
+  });
+  starting.resolve(jobs.start({ on: events.listener }));
+  try {
+    const worker = await starting.promise;
+    log("info", "Ready", { url: server.url });
+    await Promise.race([worker.done, signal.then((reason) => work.add(worker.stop(reason)))]);
+  } finally {
+    stopping.abort("the server is stopping");
+    work.add(server.stop(graceMs));
+    if (!(await work.finish(graceMs)))
+      log("warn", "Work was still running when the grace ended", { graceMs });
+    // Requests and handlers could enqueue until now.
+    await jobs.close();
+  }
+}
+
+async function respond(entry: Entry, ...args: Parameters<Entry["fetch"]>): Promise<Response> {
+  const response = await entry.fetch(...args);
+  if (typeof response?.status !== "number") throw new TypeError("fetch returned no Response");
+  return response;
+}
