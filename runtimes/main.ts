@@ -17,7 +17,7 @@ if (isTooOld && existsSync(PROJECT_BUN)) {
   process.exitCode = await runOnProjectBun();
 } else if (isTooOld) {
   process.stderr.write(`Eddy needs Node 22.18 or later, Bun or Deno. This is Node ${process.versions.node}.
-For a newer Node in this folder alone, run \`npm install node\`. Then run the same command again, with npx at its beginning.
+For a newer Node in this folder alone, run \`npm install node\`. Then run the command from a script in package.json.
 `);
   process.exitCode = 1;
 } else {

@@ -15,7 +15,7 @@ const OPENING = `# Background jobs with Eddy
 \`worker.ts\` has this project's queues, and \`README.md\` has the commands that run and test them.
 Read the manual's page before you use a part of Eddy. Do not guess its API from other job queues.
 The manual is in \`${INSTALLED}\` after an install. If it differs from this file, follow the manual.
-Install Eddy only from the file that \`package.json\` names. The name \`eddy\` on npm may be someone else's.`;
+Install Eddy only from the copy that \`package.json\` names. The name \`eddy\` on npm may be someone else's.`;
 
 /** Each has a section "The rules of SUBJECT" on any page, or "The rules" on a page with that title. */
 const SUBJECTS: readonly string[] = ["handlers", "workflows"];

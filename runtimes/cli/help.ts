@@ -10,7 +10,15 @@ import { keyFlagOf, PARTITION_FLAGS } from "./partitions/choice.ts";
 import type { Shell } from "./shell.ts";
 
 /** The commands with a script in package.json and a task in deno.json. The others run as `eddy COMMAND`. */
-const SCRIPTS: ReadonlySet<string> = new Set(["worker", "enqueue", "drain", "stats", "demo"]);
+const SCRIPTS: ReadonlySet<string> = new Set([
+  "init",
+  "serve",
+  "worker",
+  "enqueue",
+  "drain",
+  "stats",
+  "demo",
+]);
 
 type Words = Pick<Shell, "start">;
 

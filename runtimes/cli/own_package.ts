@@ -1,43 +1,78 @@
 /**
- * Packs the running Eddy, whether it is a checkout or was installed.
+ * Copies the running Eddy into a project, whether it is a checkout or was installed.
  *
  * @module
  */
 import { execFile } from "node:child_process";
-import { existsSync } from "node:fs";
-import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { existsSync, statSync } from "node:fs";
+import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { CommandError } from "./flags.ts";
 import { ownPath } from "./module_path.ts";
+import { VERSION } from "./version.ts";
 
 /** The folder of Eddy's package.json and templates. Built modules are one level deeper, in `dist`. */
 export const PACKAGE_ROOT: string = ownPath(import.meta.url.endsWith(".ts") ? "." : "..");
 
-/** Writes the packed file into a folder, and returns its name. */
-export async function packInto(folder: string): Promise<string> {
-  // Some versions of npm run `prepare` despite --ignore-scripts, so a copy without scripts is packed.
-  const { scripts: _, ...manifest } = JSON.parse(await readFile(join(PACKAGE_ROOT, "package.json"), "utf8"));
-  const file = `eddy-${manifest.version}.tgz`;
+/** True if the build has written its last folder. The copy in a Deno project lacks it. */
+export function isBuilt(): boolean {
+  return existsSync(join(PACKAGE_ROOT, "dist/assets"));
+}
+
+/** Writes the packed file into a project, and returns its name. */
+export async function packInto(project: string): Promise<string> {
+  const file = `eddy-${VERSION}.tgz`;
   const copy = await mkdtemp(join(tmpdir(), "eddy-pack-"));
   try {
-    const filter = (path: string): boolean =>
-      !manifest.files.some(
-        (name: string) => name.startsWith("!") && join(PACKAGE_ROOT, name.slice(1)) === path,
-      );
-    // Like npm, skip what is missing. Tools that prune `node_modules` delete such files.
-    for (const name of [...manifest.files, "LICENSE", "README.md"])
-      if (existsSync(join(PACKAGE_ROOT, name)))
-        await cp(join(PACKAGE_ROOT, name), join(copy, name), { recursive: true, filter });
-    await writeFile(join(copy, "package.json"), JSON.stringify(manifest, null, 2));
+    await copyPackage(copy, () => true);
     await pack(copy);
-    await cp(join(copy, file), join(folder, file));
+    await copyFile(join(copy, file), join(project, file));
     return file;
   } finally {
     await rm(copy, { recursive: true, force: true });
   }
+}
+
+/** Writes a workspace member into a project, because Deno installs no packed files. Returns its path. */
+export async function vendorInto(project: string): Promise<string> {
+  const member = "vendor/eddy";
+  const copy = join(project, member);
+  await copyPackage(copy, isForDeno);
+  // Many projects ignore every folder of this name.
+  await writeFile(join(copy, ".gitignore"), "!dist\n");
+  // Outside `node_modules`, Deno takes the imports of declarations literally.
+  for (const name of await readdir(copy, { recursive: true })) {
+    if (!name.endsWith(".d.ts")) continue;
+    const text = await readFile(join(copy, name), "utf8");
+    await writeFile(join(copy, name), text.replace(/("\.\.?\/[^"]+)\.ts"/g, '$1.d.ts"'));
+  }
+  return member;
+}
+
+/** Of the scripts, Deno loads only the joined modules and the programs. */
+function isForDeno(path: string): boolean {
+  if (path.endsWith(".js")) return /^dist\/joined|(main|project_bun|demo\/worker)\.js$/.test(path);
+  return path !== "templates" && path !== "dist/assets";
+}
+
+async function copyPackage(to: string, isWanted: (path: string) => boolean): Promise<void> {
+  const manifest = JSON.parse(await readFile(join(PACKAGE_ROOT, "package.json"), "utf8"));
+  // Deno 2.5 ignores the option `filter` of cp().
+  const copy = async (path: string): Promise<void> => {
+    const source = join(PACKAGE_ROOT, path);
+    // Like npm, skip what is missing. Tools that prune `node_modules` delete such files.
+    if (!existsSync(source) || !isWanted(path) || manifest.files.includes(`!${path}`)) return;
+    if (statSync(source).isFile()) return await copyFile(source, join(to, path));
+    await mkdir(join(to, path), { recursive: true });
+    await Promise.all((await readdir(source)).map((name) => copy(`${path}/${name}`)));
+  };
+  for (const name of [...manifest.files, "LICENSE", "README.md"]) await copy(name);
+  // Some versions of npm run `prepare` despite --ignore-scripts, and a workspace would install the tools.
+  const withoutBuild = { ...manifest, scripts: undefined, devDependencies: undefined };
+  await writeFile(join(to, "package.json"), JSON.stringify(withoutBuild, null, 2));
 }
 
 async function pack(cwd: string): Promise<void> {

@@ -10,7 +10,7 @@ import type { Address, FetchHandler, HttpServer } from "../address.ts";
 
 /** How users start a command. */
 interface Invocations {
-  /** The text before the name of any command: `"npx eddy"`. */
+  /** The text before the name of any command: `"bun --bun eddy"`. It must never download a package. */
   readonly any: string;
   /**
    * Returns how to start a command that has a script of its own: `npm run NAME --`. Only in Eddy's checkout.

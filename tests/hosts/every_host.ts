@@ -80,11 +80,13 @@ const serveOnBun = ({ file }: App) => `
 /** Resolves Eddy to its source, with the alias that wrangler's settings have for NATS. */
 function eddyOnWorkers({ EDDY_BROKER }: Env): BunPlugin {
   const app = EDDY_BROKER.startsWith("ws") ? "runtimes/app/workers_nats.ts" : "runtimes/app/workers.ts";
-  const sources: Record<string, string> = { ...jsr.imports, "eddy/app": app };
+  const sources: Record<string, string> = { ...jsr.exports, "./app": app };
   return {
     name: "eddy",
     setup: (build) =>
-      void build.onResolve({ filter: /^eddy\// }, ({ path }) => ({ path: join(ROOT, sources[path]!) })),
+      void build.onResolve({ filter: /^eddy\// }, ({ path }) => ({
+        path: join(ROOT, sources[path.replace("eddy", ".")]!),
+      })),
   };
 }
 

@@ -4,6 +4,8 @@ import jsr from "../../deno.json" with { type: "json" };
 import manifest from "../../package.json" with { type: "json" };
 import { DENO, denoEnv, ROOT } from "../hosts/deno/process.ts";
 import { NODE } from "../hosts/node/process.ts";
+import { copyCheckout } from "../support/checkout_copy.ts";
+import { scratch } from "../surfaces/cli/process.ts";
 
 async function lockedIn(folder) {
   const { packages } = await Bun.file(`${ROOT}/${folder}/package-lock.json`).json();
@@ -41,10 +43,13 @@ test("JSR gets the same package, without the modules for Bun, which Deno cannot 
   expect(jsr.exports).toEqual(Object.fromEntries(sources));
 });
 
-test("the package passes the checks of JSR", async () => {
+test("the package passes the checks of JSR, under a scoped name", async () => {
+  await using copy = await scratch();
+  await copyCheckout(copy.path);
+  await Bun.write(copy.file("deno.json"), JSON.stringify({ ...jsr, name: "@scope/eddy", workspace: [] }));
   // `deno task check` checks the types.
   const child = Bun.spawn([DENO, "publish", "--dry-run", "--allow-dirty", "--no-check"], {
-    cwd: ROOT,
+    cwd: copy.path,
     env: denoEnv(),
     stdio: ["ignore", "pipe", "pipe"],
   });

@@ -11,20 +11,22 @@ import { defineCommand } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
 import { type Runtime, usableRuntime } from "../installed_runtimes.ts";
 import { systemCodeOf } from "../output.ts";
-import { PACKAGE_ROOT, packInto } from "../own_package.ts";
+import { isBuilt, PACKAGE_ROOT, packInto, vendorInto } from "../own_package.ts";
 import { printable } from "../printable.ts";
 
 /** The command that installs each template's packages and runs its first job. */
 const FIRST_JOB = {
   bun: "bun install && bun run hello",
   node: "npm install && npm run hello",
-  // Deno installs no packages from files.
-  deno: "npm install && deno task hello",
+  deno: "deno install && deno task hello",
   workers: "npm install && npm run hello",
   "workers-redis": "npm install && npm run hello",
   "workers-nats": "npm install && npm run hello",
   "workers-chat": "npm install && npm run dev",
 } as const;
+
+/** The command that builds a clone. */
+const BUILD = { bun: "bun install", deno: "deno task build", node: "npm ci" } as const;
 
 type Template = keyof typeof FIRST_JOB;
 const NAMES = Object.keys(FIRST_JOB) as Template[];
@@ -72,9 +74,12 @@ export default defineCommand({
   async run({ io, platform }, { flags, positionals }) {
     const [folder = "eddy-app", ...others] = positionals;
     if (others.length > 0) throw new UsageError("Expected one FOLDER");
-    const template = (flags.template ?? (await usableRuntime(platform.name as Runtime))) as
-      | Template
-      | undefined;
+    const runtime = platform.name as Runtime;
+    if (!isBuilt())
+      throw new CommandError(
+        `init needs a built clone of Eddy. Run \`${BUILD[runtime]}\` in the clone, and then init there`,
+      );
+    const template = (flags.template ?? (await usableRuntime(runtime))) as Template | undefined;
     if (template === undefined)
       throw new UsageError("Missing --template: this machine has no Bun, Deno, or Node 22.18 or later");
     await mkdir(folder, { recursive: true }).catch((error) => {
@@ -88,7 +93,7 @@ export default defineCommand({
     const docs = join(PACKAGE_ROOT, "docs");
     // Tools that prune `node_modules` delete the manual.
     const agents = existsSync(join(docs, "README.md")) ? agentsFile(docs) : undefined;
-    const file = await packInto(folder);
+    const file = template === "deno" ? await vendorInto(folder) : await packInto(folder);
     const source = template === "workers-nats" ? "workers-redis" : template;
     await cp(join(PACKAGE_ROOT, "templates", source), await realpath(folder), { recursive: true });
     if (template === "workers-nats") await switchToNats(folder);
@@ -142,7 +147,7 @@ async function mergeInto(path: string, former: Manifest): Promise<void> {
   await writeFile(path, `${JSON.stringify(merged, null, 2)}\n`);
 }
 
-/** Makes a project install Eddy from a file in its folder. A version could name someone else's package. */
+/** Makes a project install Eddy from its own copy. A version could name someone else's package. */
 async function installFrom(file: string, path: string): Promise<void> {
   const manifest = JSON.parse(await readFile(path, "utf8"));
   manifest.dependencies.eddy = `file:${file}`;

@@ -3,8 +3,6 @@
  *
  * @module
  */
-import { basename } from "node:path";
-import process from "node:process";
 import { runLengths } from "../../../examples/prefetch.ts";
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import { defaultSettings, queue } from "../../../src/define/queue.ts";
@@ -68,10 +66,7 @@ export async function playDemo(stage: Stage): Promise<boolean> {
   }
   const seconds = Math.round((shell.platform.now() - startedAt) / 1_000);
   io.out(`\nAll ${checks.length} checks passed, in ${seconds} seconds.`);
-  // A project that is beside the checkout, for a reader who may have no other runtime than Node.
-  const init = inCheckout()
-    ? `cd .. && npx ./${basename(process.cwd())} init my-app --template node`
-    : `${invocation("init", shell)} my-app`;
+  const init = `${invocation("init", shell)} ${inCheckout() ? "../" : ""}my-app`;
   io.out(`This creates a project with a worker of your own:\n\n   ${init}`);
   return true;
 }

@@ -16,10 +16,10 @@ import { importEddyFromSource } from "./bun_source.ts";
 export function bunShell(): Shell {
   const mode = ["production", "test"].find((one) => one === process.env.NODE_ENV) ?? "development";
   const local = mode === "test" ? [] : [".env.local"];
+  // With npm, the only Bun may be the one in node_modules.
+  const script = (name: string): string => (Bun.which("npm") ? `npm run ${name} --` : `bun run ${name}`);
   return {
-    start: inCheckout()
-      ? { any: "npm run eddy --", script: (name) => `npm run ${name} --` }
-      : { any: "bunx --bun eddy" },
+    start: inCheckout() ? { any: script("eddy"), script } : { any: "bun --bun eddy" },
     program: [process.execPath, programPath("bun/main")],
     platform: bunPlatform(),
     preloadedEnvFiles: [".env", `.env.${mode}`, ...local, `.env.${mode}.local`],

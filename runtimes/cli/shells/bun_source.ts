@@ -1,6 +1,6 @@
 /**
  * Keeps one copy of Eddy in a command that Bun runs from source. Bun would take the worker's imports from
- * `dist`, whose classes fail `instanceof` for the command's errors. On Deno, `imports` in deno.json does this.
+ * `dist`, whose classes fail `instanceof` for the command's errors. On Deno, `exports` in deno.json does this.
  *
  * @module
  */

@@ -27,13 +27,12 @@ export function denoShell(): Shell {
   return {
     program: [process.execPath, ..."run --no-prompt --allow-read --allow-write --allow-env".split(" "), main],
     platform: denoPlatform(),
-    // `npx` finds the Deno in node_modules, so it need not be on the PATH.
     start: hasTasks
-      ? { any: "npx deno task eddy", script: (name) => `npx deno task ${name}` }
-      : { any: main.endsWith(".js") ? "deno run -A npm:eddy" : `deno run ${main}` },
+      ? { any: "deno task eddy", script: (name) => `deno task ${name}` }
+      : { any: main.endsWith(".js") ? `deno run -A ${main}` : `deno run ${main}` },
     permissionHint: (command, flags) =>
       hasTasks
-        ? `To permit it, add it to ${flags} of the task in deno.json, or start \`npx deno run FLAGS runtimes/deno/main.ts ${command}\` with flags of your own.`
+        ? `To permit it, add it to ${flags} of the task in deno.json, or start \`deno run FLAGS runtimes/deno/main.ts ${command}\` with flags of your own.`
         : `To permit it, start \`deno run FLAGS ${main} ${command}\` with it in ${flags}.`,
     permits: (name, what) => isGranted(name === "env" ? { name, variable: what } : { name, path: what }),
     restartArgs() {

@@ -15,7 +15,7 @@ import { importOnNode } from "./node_import.ts";
 /** Creates the Shell of a Node process. */
 export function nodeShell(): Shell {
   return {
-    start: { any: inCheckout() ? "node runtimes/node/main.ts" : "npx eddy" },
+    start: { any: inCheckout() ? "node runtimes/node/main.ts" : "node_modules/.bin/eddy" },
     program: [process.execPath, programPath("node/main")],
     platform: nodePlatform(),
     importFile: importOnNode,

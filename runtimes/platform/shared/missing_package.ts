@@ -21,8 +21,13 @@ export function refuseMissingPackage(name: string, error: unknown, runtime: stri
   const isMissing =
     /MODULE_NOT_FOUND$/.test(String(code)) || /^(Could not resolve|No such module) /.test(String(message));
   if (!isMissing || !String(message).includes(name)) throw error;
-  const setting = runtime === "deno" ? ', and set "nodeModulesDir": "manual" in deno.json' : "";
-  throw new InvalidOptionError(`The package ${name} is missing. Run \`npm install ${name}\`${setting}`, {
+  const npm = `\`npm install ${name}\``;
+  // `deno add` removes a packed file that npm has installed.
+  const commands: Record<string, string> = {
+    bun: `\`bun add ${name}\``,
+    deno: `\`deno add npm:${name}\`, or ${npm} if npm has installed Eddy`,
+  };
+  throw new InvalidOptionError(`The package ${name} is missing. Run ${commands[runtime] ?? npm}`, {
     cause: error,
   });
 }

@@ -59,10 +59,13 @@ async function run(args: readonly string[], options: TaskOptions = {}): Promise<
 /** Starts a task's command without `deno task`, so that a signal reaches it alone. */
 function heldWorker(command: "worker" | "drain", broker: string, url: string, more: readonly string[] = []) {
   const { tasks } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
-  return new RunningCommand([...tasks[command].command.split(" "), HELD, "--broker", broker, ...more], {
-    cwd: ROOT,
-    env: { NO_COLOR: "1", EDDY_TEST_URL: url },
-  });
+  return new RunningCommand(
+    ["bash", "-c", `exec ${tasks[command].command} "$@"`, "bash", HELD, "--broker", broker, ...more],
+    {
+      cwd: ROOT,
+      env: { NO_COLOR: "1", EDDY_TEST_URL: url, PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}` },
+    },
+  );
 }
 
 async function backlog(broker: string, count: number): Promise<void> {
@@ -360,17 +363,17 @@ describe("HTTP beside the worker", () => {
 });
 
 describe("help texts and permissions", () => {
-  test("help and errors name `npx deno task`", async () => {
+  test("help and errors name `deno task`", async () => {
     const help = await run(["eddy", "--help"]);
     expect([help.code, help.out]).toEqual([
       0,
-      expect.stringContaining("Usage: npx deno task eddy COMMAND [flags]"),
+      expect.stringContaining("Usage: deno task eddy COMMAND [flags]"),
     ]);
     expect(help.out).not.toContain("bun");
     const wrong = await run(["stats", "--hush"]);
     expect([wrong.code, wrong.err]).toEqual([
       2,
-      expect.stringMatching(/^Unknown flag --hush\. Use one of .+\nSee `npx deno task stats --help`\.\n$/),
+      expect.stringMatching(/^Unknown flag --hush\. Use one of .+\nSee `deno task stats --help`\.\n$/),
     ]);
   });
 
@@ -379,7 +382,7 @@ describe("help texts and permissions", () => {
     expect(code).toBe(1);
     expect(err).toBe(
       'Missing permission: Requires read access to "/var/eddy-nowhere.sqlite" (--allow-read)\n' +
-        "To permit it, add it to --allow-read of the task in deno.json, or start `npx deno run FLAGS runtimes/deno/main.ts stats` with flags of your own.\n",
+        "To permit it, add it to --allow-read of the task in deno.json, or start `deno run FLAGS runtimes/deno/main.ts stats` with flags of your own.\n",
     );
   });
 
@@ -403,7 +406,7 @@ describe("help texts and permissions", () => {
     })();
     expect([code, err]).toEqual([
       1,
-      `Cannot open ${file}: Deno does not permit reading and writing it. Allow both with --allow-read and --allow-write\nTo permit it, add it to --allow-read and --allow-write of the task in deno.json, or start \`npx deno run FLAGS runtimes/deno/main.ts stats\` with flags of your own.\n`,
+      `Cannot open ${file}: Deno does not permit reading and writing it. Allow both with --allow-read and --allow-write\nTo permit it, add it to --allow-read and --allow-write of the task in deno.json, or start \`deno run FLAGS runtimes/deno/main.ts stats\` with flags of your own.\n`,
     ]);
   });
 

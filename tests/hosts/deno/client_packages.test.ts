@@ -35,7 +35,7 @@ describe("in a project outside the checkout", () => {
     expect(await stats(broker, { imports: packages })).toEqual({
       code: 1,
       out: "",
-      err: `The package ${name} is missing. Run \`npm install ${name}\`, and set "nodeModulesDir": "manual" in deno.json\n`,
+      err: `The package ${name} is missing. Run \`deno add npm:${name}\`, or \`npm install ${name}\` if npm has installed Eddy\n`,
     });
   });
 

@@ -18,7 +18,7 @@ describe("without a file and without ./worker.ts", () => {
       expect(await eddy([command, ...broker], { cwd: folder.path })).toEqual({
         code: 2,
         out: "",
-        err: `No worker found: create ./worker.ts, or pass FILE\nSee \`bunx --bun eddy ${command} --help\`.\n`,
+        err: `No worker found: create ./worker.ts, or pass FILE\nSee \`bun --bun eddy ${command} --help\`.\n`,
       });
     }
     const { out } = await eddy(["stats", "--json", ...broker], { cwd: folder.path });
@@ -60,11 +60,11 @@ describe("commands in help texts and hints exist", () => {
       return await command.ended();
     };
     const list = await run("--help");
-    expect(list.out).toContain("\nUsage: bunx --bun eddy COMMAND [flags]\n");
+    expect(list.out).toContain("\nUsage: bun --bun eddy COMMAND [flags]\n");
     expect(list.out).not.toMatch(/\b(?:bun|npm) run\b/);
     for (const command of ["enqueue", "redrive"]) {
-      expect((await run(command, "--help")).out).toContain(`\nUsage: bunx --bun eddy ${command} QUEUE `);
-      expect((await run(command)).err).toEndWith(`\nSee \`bunx --bun eddy ${command} --help\`.\n`);
+      expect((await run(command, "--help")).out).toContain(`\nUsage: bun --bun eddy ${command} QUEUE `);
+      expect((await run(command)).err).toEndWith(`\nSee \`bun --bun eddy ${command} --help\`.\n`);
     }
   });
 
@@ -73,7 +73,7 @@ describe("commands in help texts and hints exist", () => {
     await symlink(ROOT, folder.file("link"));
     for (const cwd of [ROOT, folder.file("link")]) {
       const list = await eddy(["--help"], { cwd });
-      expect(list.out).toContain("\nUsage: npm run eddy -- COMMAND [flags]\nFor worker, ");
+      expect(list.out).toContain("\nUsage: npm run eddy -- COMMAND [flags]\nFor init, serve, worker, ");
       expect(list.out).toContain(" also: npm run COMMAND -- [flags]\n");
       expect((await eddy(["enqueue"], { cwd })).err).toEndWith("\nSee `npm run enqueue -- --help`.\n");
       expect((await eddy(["redrive"], { cwd })).err).toEndWith("\nSee `npm run eddy -- redrive --help`.\n");
@@ -99,7 +99,7 @@ describe("commands in help texts and hints exist", () => {
     await using folder = await scratch();
     const main = join(ROOT, "runtimes/deno/main.ts");
     for (const [cwd, words] of [
-      [ROOT, "npx deno task enqueue"],
+      [ROOT, "deno task enqueue"],
       [folder.path, `deno run ${main} enqueue`],
     ] as const) {
       const deno = join(ROOT, "node_modules/.bin/deno");

@@ -111,9 +111,17 @@ describe.each(["bun run", "deno task"])("%s", (runner) => {
   });
 });
 
-test("Deno takes every entry from the source", () => {
-  const entries = Object.entries(jsr.exports).map(([entry, file]) => [entry.replace(".", "eddy"), file]);
-  expect(jsr.imports).toMatchObject(Object.fromEntries(entries));
+test("Deno takes every entry from the source", async () => {
+  const names = Object.keys(jsr.exports).map((entry) => entry.replace(".", "eddy"));
+  await Bun.write(
+    clone.file("entries.ts"),
+    "for (const name of Deno.args) console.log(import.meta.resolve(name));",
+  );
+  expect(await run(`deno run entries.ts ${names.join(" ")}`)).toBe(
+    Object.values(jsr.exports)
+      .map((file) => `file://${clone.file(file)}\n`)
+      .join(""),
+  );
 });
 
 test("a list in Deno's --allow-env without EDDY_TOKEN is named", async () => {

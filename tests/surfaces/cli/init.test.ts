@@ -107,7 +107,10 @@ test.each(readdirSync(`${ROOT}/templates`))(
     const agents = await Bun.file(folder.file("AGENTS.md")).text();
     expect(agents).toBe(agentsFile(`${ROOT}/docs`));
     expect(await readdir(folder.path)).toEqual(expect.arrayContaining(["worker.ts", "README.md"]));
-    const packed = (await $`tar tf eddy-*.tgz`.cwd(folder.path).text()).split("\n");
+    const packed =
+      name === "deno"
+        ? readdirSync(folder.file("vendor/eddy"), { recursive: true }).map((path) => `package/${path}`)
+        : (await $`tar tf eddy-*.tgz`.cwd(folder.path).text()).split("\n");
     const linked = [...agents.matchAll(/\]\((?!https:)([^)#]*)/g)].map(([, path]) => path);
     expect(linked.filter((path) => !packed.includes(path.replace("node_modules/eddy/", "package/")))).toEqual(
       [],

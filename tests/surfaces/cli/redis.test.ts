@@ -48,7 +48,7 @@ test("a budget that is too small for any job counts as invalid usage", async () 
   const { code, out, err } = await eddy(["drain", HELD, "--max-requests", "3"], { env: reach() });
   expect([code, out]).toEqual([2, ""]);
   expect(err).toMatch(
-    /^Cannot drain: --max-requests is 3; give \d or more, to open .+\nSee `bunx --bun eddy drain --help`\.\n$/,
+    /^Cannot drain: --max-requests is 3; give \d or more, to open .+\nSee `bun --bun eddy drain --help`\.\n$/,
   );
 });
 

@@ -70,7 +70,7 @@ describe("help", () => {
         if (code) expect(exits).toMatch(new RegExp(`^ {2}${code} +${text.join("")}`, "m"));
       }
       expect(out).toContain("--help");
-      expect(out).toContain("Usage: bunx --bun eddy ");
+      expect(out).toContain("Usage: bun --bun eddy ");
       for (const line of out.split("\n")) expect(line.length).toBeLessThanOrEqual(110);
       expect(out.split("\n").length, "lines, to fit on a screen").toBeLessThanOrEqual(40);
     },
@@ -220,7 +220,7 @@ describe("invalid usage exits with 2, says what is wrong and points to --help", 
     const { code, out, err } = await eddy(args, { cwd: folder.path });
     expect([code, out]).toEqual([2, ""]);
     expect(err).toContain(text);
-    expect(err).toMatch(/^(--|[A-Z]).+\nSee `bunx --bun eddy .+ --help`\.\n$/);
+    expect(err).toMatch(/^(--|[A-Z]).+\nSee `bun --bun eddy .+ --help`\.\n$/);
     expect(err).not.toContain("-573");
   });
 
@@ -261,7 +261,7 @@ describe("invalid usage exits with 2, says what is wrong and points to --help", 
       const { code, out, err } = await eddy([name, "--help"]);
       expect([code, out]).toEqual([2, ""]);
       expect(err).toStartWith(sentence);
-      expect(err).toEndWith("\nSee `bunx --bun eddy --help`.\n");
+      expect(err).toEndWith("\nSee `bun --bun eddy --help`.\n");
     }
     const flag = await eddy(["--broker", "hush", "stats"]);
     expect([flag.code, flag.out]).toEqual([2, ""]);
@@ -313,7 +313,7 @@ describe("an invalid broker is reported without its secrets", () => {
     const flag = await eddy(["stats", "emails", "--broker", broker], { env });
     const variable = await eddy(["stats", "emails"], { env: { ...env, EDDY_BROKER: broker } });
     expect([flag.code, variable.code]).toEqual([2, 1]);
-    expect(flag.err).toMatch(/^Invalid --broker: .+\nSee `bunx --bun eddy stats --help`\.\n$/);
+    expect(flag.err).toMatch(/^Invalid --broker: .+\nSee `bun --bun eddy stats --help`\.\n$/);
     expect(variable.err).toMatch(/^Invalid EDDY_BROKER: .+\n$/);
     for (const { out, err } of [flag, variable]) {
       expect(out).toBe("");
