@@ -1,4 +1,4 @@
-# A configuration to try the alerts with one worker, started with `npx eddy worker --http 8787`.
+# A configuration to try the alerts with one worker, started with `eddy worker --http 8787`.
 global:
   scrape_interval: 15s
 rule_files:

@@ -71,7 +71,8 @@ async function copyPackage(to: string, isWanted: (path: string) => boolean): Pro
   };
   for (const name of [...manifest.files, "LICENSE", "README.md"]) await copy(name);
   // Some versions of npm run `prepare` despite --ignore-scripts, and a workspace would install the tools.
-  const withoutBuild = { ...manifest, scripts: undefined, devDependencies: undefined };
+  // A published copy has a scoped name.
+  const withoutBuild = { ...manifest, name: "eddy", scripts: undefined, devDependencies: undefined };
   await writeFile(join(to, "package.json"), JSON.stringify(withoutBuild, null, 2));
 }
 

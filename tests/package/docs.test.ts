@@ -87,7 +87,11 @@ async function writeGuideFiles(page: Page, folder: string): Promise<void> {
 function start(cwd: string, command: string[]) {
   return Bun.spawn(command, {
     cwd,
-    env: { ...process.env, PATH: `${join(ROOT, "node_modules/.bin")}:${process.env.PATH}`, NO_COLOR: "1" },
+    env: {
+      ...process.env,
+      PATH: `${join(ROOT, "node_modules/.bin")}:${cwd}/node_modules/.bin:${process.env.PATH}`,
+      NO_COLOR: "1",
+    },
     stdio: ["ignore", "pipe", "pipe"],
   });
 }
@@ -317,7 +321,7 @@ describe("commands", () => {
     const project = join(folder, "my-jobs");
     try {
       await copyCheckout(join(folder, "eddy"));
-      await follow({ ...GUIDE[0], blocks: [creation] }, folder);
+      await follow({ ...GUIDE[0], blocks: [creation] }, join(folder, "eddy"));
       await Bun.write(join(project, ".env"), `SERVICE_URL=${service.url.origin}`);
       for (const page of GUIDE) {
         await writeGuideFiles(page, project);
@@ -327,7 +331,7 @@ describe("commands", () => {
     } finally {
       await rm(folder, { recursive: true });
     }
-    // Builds Eddy, and installs packages twice.
+    // Installs packages.
   }, 600_000);
 
   /** Runs the page's commands in a folder. Workers run until the end of the page. */
@@ -337,7 +341,7 @@ describe("commands", () => {
     try {
       for (const { body } of blocks.filter(({ language }) => language === "sh")) {
         const script = body.replaceAll(HTTP_PORT, port).trim();
-        if (script.startsWith("npx eddy worker")) workers.push(await startWorker(folder, script));
+        if (script.startsWith("eddy worker")) workers.push(await startWorker(folder, script));
         else await run(folder, ["bash", "-euo", "pipefail", "-c", script]);
       }
     } finally {
@@ -348,7 +352,7 @@ describe("commands", () => {
 
   /** Starts a worker, and waits until it says that it is ready. */
   async function startWorker(folder: string, command: string) {
-    const worker = start(folder, ["bash", "-c", command.replace("npx eddy", "exec node_modules/.bin/eddy")]);
+    const worker = start(folder, ["bash", "-c", `exec ${command}`]);
     const ready = command.includes("--http") ? "Serving HTTP" : "Ready";
     let output = "";
     for await (const chunk of worker.stdout) {

@@ -11,11 +11,10 @@ import { pageAt } from "../support/pages.ts";
 import { sized } from "../support/sized.ts";
 import { Workerd } from "../support/workerd.ts";
 
-/** How each project is type-checked and tested. */
+/** How each project is type-checked and tested. `installs/first_week.test.ts` has the template `deno`. */
 const COMMANDS = {
   bun: ["bun run check", "bun test"],
   node: ["npm run check", "npm test"],
-  deno: ["deno task check", "deno task test"],
   workers: ["npm run check", "npm test"],
   "workers-redis": ["npm run check", "npm test"],
 };
@@ -283,7 +282,7 @@ test("docs/reference/cloudflare-workers.md has the settings of the template", as
 
 test("eddy demo plays with the package's own worker", async () => {
   const output = await succeeds("node_modules/.bin/eddy demo", folder);
-  expect(output).toMatch(/^All 6 checks passed.+\n.+\n\n {3}npx eddy init /m);
+  expect(output).toMatch(/^All 6 checks passed.+\n.+\n\n {3}node_modules\/\.bin\/eddy init /m);
 });
 
 test("create-eddy does the same as eddy init", async () => {
@@ -304,11 +303,11 @@ test("init copies Eddy even if a version named it, as with a private registry", 
   await writeFile(join(published, "package.json"), '{ "devDependencies": { "eddy": "^0.1.0" } }');
   expect(
     await succeeds("node node_modules/eddy/dist/runtimes/main.js init . --template deno", published),
-  ).toEndWith("  npm install && deno task hello\n\n");
+  ).toEndWith("  deno install && deno task hello\n\n");
   const { dependencies, devDependencies } = JSON.parse(
     await readFile(join(published, "package.json"), "utf8"),
   );
-  expect([dependencies.eddy, devDependencies.eddy]).toEqual([`file:eddy-${manifest.version}.tgz`, undefined]);
+  expect([dependencies.eddy, devDependencies.eddy]).toEqual(["file:vendor/eddy", undefined]);
 });
 
 test.each(["workers", "workers-redis", "workers-chat"])(
@@ -367,6 +366,6 @@ test("publint and attw find nothing wrong with the package", async () => {
 
 test("every template is tested", async () => {
   expect((await readdir(join(ROOT, "templates"))).sort()).toEqual(
-    [...Object.keys(COMMANDS), "workers-chat"].sort(),
+    [...Object.keys(COMMANDS), "deno", "workers-chat"].sort(),
   );
 });

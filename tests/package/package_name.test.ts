@@ -4,20 +4,22 @@ import { ROOT } from "../hosts/inside/process.ts";
 
 const FROM_REGISTRY = [
   /"eddy": "(?:[\^~*\d]|latest)/,
-  /\b(?:npm|pnpm|bun|yarn|deno) (?:i|install|add|create|init|dlx) (?:-\S+ )*(?:npm:|jsr:@eddy\/)?eddy(?![\w./-])/,
-  /\b(?:npx|bunx) (?:-\S+ )*(?:create-eddy|eddy init)/,
-  /["'](?:npm:|jsr:@eddy\/)eddy\b/,
-  // A package's script may run before its install.
-  /"bunx (?:-\S+ )*eddy/,
+  /\b(?:npm|pnpm|bun|yarn|deno) (?:i|install|add|create|init) (?:-\S+ )*eddy(?![\w./-]|@file:|@npm:@)/,
+  /\b(?:npx|pnpx|bunx|dlx|(?:npm|bun|deno) (?:x|exec)) (?:-\S+ )*(?:create-)?eddy\b/,
+  /(?:npm:|jsr:@eddy\/)eddy\b/,
 ];
 
 test.each([
-  "*.md",
+  "*.{md,json,toml}",
   "docs/*.md",
   "docs/*/*.md",
   "docs/reference/*/*.md",
   "templates/*/*",
   "tools/create-eddy/*",
+  "monitoring/*",
+  "examples/*",
+  "examples/*/*.{ts,md,toml}",
+  "{src,adapters,runtimes}/**/*.{ts,tsx}",
 ])("%s", async (pattern) => {
   const paths = [...new Bun.Glob(pattern).scanSync(ROOT)];
   expect(paths).not.toBeEmpty();

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { basename, join, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { NODE } from "../hosts/node/process.ts";
 import { copyCheckout } from "../support/checkout_copy.ts";
 import { pageAt } from "../support/pages.ts";
@@ -63,9 +63,8 @@ describe("commands", () => {
       expect(output).not.toContain("rror:");
       expect({ code, output: code === 0 ? "" : output }).toEqual({ code: 0, output: "" });
       if (command === "bun run drain") expect(output).toContain("E-mail sent");
-      // The demo continues with the README's next step, in a folder with another name.
-      if (command.endsWith("npm run demo"))
-        expect(output).toContain(`cd .. && npx ./${basename(ROOT)} init my-app --template node\n`);
+      // The demo continues with the README's next step.
+      if (command.endsWith("npm run demo")) expect(output).toContain("npm run init -- ../my-app\n");
     });
   }
 
@@ -82,7 +81,7 @@ describe("commands", () => {
 });
 
 test("projects beside the checkout", async () => {
-  const [create = "", add = ""] = ownProjects;
+  const [add = ""] = ownProjects;
   const own = join(scratch, "own");
   await mkdir(join(scratch, "bin"));
   await mkdir(own);
@@ -97,22 +96,21 @@ test("projects beside the checkout", async () => {
   const path = (process.env.PATH ?? "").split(":").filter((folder) => !folder.includes("node_modules"));
   const setPath = `export PATH='${[join(scratch, "bin"), ...path].join(":")}'\n`;
 
-  // `docs.test.ts` runs this command too, and each run builds Eddy.
-  expect(pageAt("docs/guide/start.md").text).toContain(`\n${create.replace(/ +#.*/, "")}\n`);
-  for (const command of sized([], [create])) {
+  // Earlier releases taught this command, which builds Eddy.
+  for (const command of sized([], ["npx ./eddy init my-jobs --template bun"])) {
     const created = await run(["bash", "-ec", setPath + command], scratch);
     expect(created).toEqual({ code: 0, output: expect.stringContaining("cd my-jobs && bun install") });
   }
 
-  const enqueue = `npx eddy enqueue emails '{"to":"ada@example.com","subject":"Hello"}' --worker worker.mts`;
+  const enqueue = `node_modules/.bin/eddy enqueue emails '{"to":"ada@example.com","subject":"Hello"}' --worker worker.mts`;
   const { code, output } = await run(
-    ["bash", "-ec", `${setPath}${add}\n${enqueue}\nnpx eddy drain worker.mts`],
+    ["bash", "-ec", `${setPath}${add}\n${enqueue}\nnode_modules/.bin/eddy drain worker.mts`],
     own,
   );
   expect({ code, output: code === 0 ? "" : output }).toEqual({ code: 0, output: "" });
   expect(output).toContain("E-mail sent");
   // A supervisor's signals reach this process, because npx is not in between.
-  const [supervised] = /node_modules\/\.bin\/eddy/.exec(pageAt("docs/guide/deploy.md").text) ?? [];
+  const [supervised] = /node_modules\/\.bin\/eddy/.exec(pageAt("docs/guide/start.md").text) ?? [];
   const started = await run(["bash", "-ec", `${setPath}exec ${supervised} --version`], own);
   expect(started).toEqual({ code: 0, output: expect.stringMatching(/^\d+\.\d+\.\d+\n$/) });
 }, 600_000);

@@ -25,9 +25,6 @@ const FIRST_JOB = {
   "workers-chat": "npm install && npm run dev",
 } as const;
 
-/** The command that builds a clone. */
-const BUILD = { bun: "bun install", deno: "deno task build", node: "npm ci" } as const;
-
 type Template = keyof typeof FIRST_JOB;
 const NAMES = Object.keys(FIRST_JOB) as Template[];
 
@@ -74,12 +71,14 @@ export default defineCommand({
   async run({ io, platform }, { flags, positionals }) {
     const [folder = "eddy-app", ...others] = positionals;
     if (others.length > 0) throw new UsageError("Expected one FOLDER");
-    const runtime = platform.name as Runtime;
-    if (!isBuilt())
+    if (!isBuilt()) {
       throw new CommandError(
-        `init needs a built clone of Eddy. Run \`${BUILD[runtime]}\` in the clone, and then init there`,
+        "init needs a built clone of Eddy. Run `bun install`, `deno task build` or `npm ci` in the clone, and then init there",
       );
-    const template = (flags.template ?? (await usableRuntime(runtime))) as Template | undefined;
+    }
+    const template = (flags.template ?? (await usableRuntime(platform.name as Runtime))) as
+      | Template
+      | undefined;
     if (template === undefined)
       throw new UsageError("Missing --template: this machine has no Bun, Deno, or Node 22.18 or later");
     await mkdir(folder, { recursive: true }).catch((error) => {

@@ -30,7 +30,7 @@ export function filesAfter(last: Page): Record<string, string> {
 export function commandWith(words: string): string {
   const commands = GUIDE.flatMap(({ blocks, text }) => [
     ...blocks.filter(({ language }) => language !== "ts").flatMap(({ body }) => body.split("\n")),
-    ...[...text.matchAll(/`((?:npx|PORT=)[^`]+)`/g)].map(([, command = ""]) => command),
+    ...[...text.matchAll(/`((?:npx|bun --bun) [^`]+)`/g)].map(([, command = ""]) => command),
   ]);
   const command = commands.find((one) => one.includes(words));
   if (command === undefined) throw new Error(`The guide has no command with "${words}"`);

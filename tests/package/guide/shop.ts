@@ -26,7 +26,10 @@ export async function startShop(
     await scratch({
       ...files,
       "package.json": readFileSync(join(ROOT, "templates/bun/package.json")),
-      "stand-in.ts": `const server = ${files["stand-in.ts"]?.replace("9000", "0")}console.log(server.url.href);`,
+      "stand-in.ts": files["stand-in.ts"].replace(
+        '9000, "127.0.0.1"',
+        '0, "127.0.0.1", function () { console.log("http://127.0.0.1:" + this.address().port + "/") }',
+      ),
     }),
   );
   linkPackages(project.path);
@@ -65,11 +68,10 @@ export async function startShop(
 
   const runner = start(
     host === "Bun"
-      ? commandWith("bun run worker")
+      ? `PORT=0 ${commandWith("bun run serve")}`
       : `${commandWith("wrangler dev")} --ip 127.0.0.1 --port 0 --inspector-port 0`,
   );
-  const server = host === "Bun" ? start(commandWith("PORT=").replace("8787", "0")) : runner;
-  const address = () => /(?:server:|Ready on) http:\/\/(\S+)\n/.exec(server.out + server.err)?.[1] ?? "";
+  const address = () => /Ready (?:url=|on )http:\/\/(\S+)\n/.exec(runner.out + runner.err)?.[1] ?? "";
   await runner.outputs(/Ready/);
   await until("the server listens", () => address() !== "");
 
