@@ -37,8 +37,8 @@ describe.each(sampleOf("nats").map(([commit]) => commit))("%s", (commit) => {
     const configs = async () => (await nats.streams()).map(({ config }) => config);
     const before = await configs();
     const { subjects } = before.find(({ name }) => name === "EDDY_JOBS_orders");
-    // The streams of 0.7.0 must not change at all.
-    if (commit !== "99d39dbd") {
+    // The streams of 0.7.0 and later must not change at all.
+    if (!["99d39dbd", "8ee1cb49"].includes(commit)) {
       subjects.push("eddy.jobs.orders.later.*.*.*.>", "eddy.jobs.orders.keys.*.line");
       before.push(expect.objectContaining({ name: "EDDY_STATE_orders" }));
     }

@@ -9,7 +9,7 @@ import { scratch } from "../surfaces/cli/process.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 
-test.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd"])(
+test.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "8ee1cb49"])(
   "the SQLite adapter of %s",
   async (commit) => {
     await using folder = await scratch();

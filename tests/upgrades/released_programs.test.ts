@@ -24,7 +24,16 @@ const [redis, nats, postgres] = await Promise.all([startRedisOverHttp(), startNa
 const REDIS = { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token };
 afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[Symbol.asyncDispose]()]));
 
-const RELEASES = ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd"];
+const RELEASES = [
+  "849d2178",
+  "e183adf3",
+  "2f20e1ae",
+  "87c04888",
+  "8cfdef4d",
+  "23faddf0",
+  "99d39dbd",
+  "8ee1cb49",
+];
 
 describe.each(RELEASES)("%s", (commit) => {
   const isFirst = commit === "849d2178";
@@ -99,7 +108,8 @@ describe.each(RELEASES)("%s", (commit) => {
       if (isSince("87c04888")) {
         await sh(readme("npm pack"), {}, own);
         await Bun.write(join(own, "app.ts"), readme("createJobs("));
-        await Bun.write(join(own, "orders.ts"), readme(".workflow("));
+        // Since 8ee1cb49, the README shows no workflow.
+        await Bun.write(join(own, "orders.ts"), isSince("8ee1cb49") ? "" : readme(".workflow("));
         // Since 23faddf0, the README's app is a worker file.
         const [script, output] = isSince("23faddf0")
           ? [`npx eddy enqueue emails '${MAIL}'; npx eddy drain app.ts`, "E-mail sent"]

@@ -31,6 +31,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   "8cfdef4d": { sqlite: 78, objects: 77, redis: 78, nats: 73, postgres: 78, rabbitmq: 7 },
   "23faddf0": { sqlite: 85, objects: 84, redis: 85, nats: 78, postgres: 85, rabbitmq: 8 },
   "99d39dbd": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
+  "8ee1cb49": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
 };
 
 /** True if the release also stores the cases of `workflow_cases.ts`. */
@@ -53,10 +54,10 @@ export function releasesOf(store: Store): [commit: string, cases: number][] {
  * on, and are the same on every broker. RabbitMQ has all of its cases from 23faddf0 on.
  */
 const STORED_FORMS: Readonly<Record<Store, readonly string[]>> = {
-  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd"],
+  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "8ee1cb49"],
   objects: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0"],
-  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0", "99d39dbd"],
-  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd"],
+  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0", "99d39dbd", "8ee1cb49"],
+  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "8ee1cb49"],
   postgres: ["e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0"],
   rabbitmq: ["e183adf3", "23faddf0"],
 };
