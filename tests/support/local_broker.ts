@@ -9,7 +9,7 @@ import { listenOn } from "./kept_server.ts";
 import { startNats } from "./nats_server.ts";
 import { program } from "./programs/program.ts";
 
-const HELP: string = `Starts a broker on 127.0.0.1, and prints the variables to export.
+const HELP: string = `Starts a broker on 127.0.0.1, and prints its variables for .env or .dev.vars.
 
 Usage: npm run broker -- redis|nats [--port N]
 
@@ -69,8 +69,10 @@ async function main(args: readonly string[]): Promise<void> {
   for (const signal of ["SIGINT", "SIGTERM"])
     process.on(signal, () => server.stop().then(() => process.exit()));
   if (server.tcpUrl) console.log(`Bun, Deno, Node and other NATS clients can also use ${server.tcpUrl}`);
-  console.log("The broker is ready. Ctrl+C stops it and deletes its jobs. In another terminal, run:\n");
-  console.log(`export EDDY_BROKER=${server.url} EDDY_BROKER_TOKEN=${TOKEN}`);
+  console.log(
+    "The broker is ready. Ctrl+C stops it and deletes its jobs. Add these lines to .env or .dev.vars:\n",
+  );
+  console.log(`EDDY_BROKER=${server.url}\nEDDY_BROKER_TOKEN=${TOKEN}`);
 }
 
 await main(process.argv.slice(2)).catch((error: Error) => {

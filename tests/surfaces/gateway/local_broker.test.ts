@@ -2,6 +2,7 @@
 /** Tests `npm run broker` with the README's commands. */
 import { describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
+import { parse } from "dotenv";
 import { ROOT, reachedFrom, sources } from "../../support/imports.ts";
 import { freePort } from "../../support/kept_server.ts";
 import { RunningCommand, scratch } from "../cli/process.ts";
@@ -11,12 +12,13 @@ const start = (args, env = {}) =>
   new RunningCommand([process.execPath, "--silent", "run", ...args], { cwd: ROOT, env });
 
 describe.each(["redis", "nats"])("%s", (name) => {
-  test("runs a job with the printed variables, and leaves nothing behind", async () => {
+  test("runs a job with the printed lines as an env file, and leaves nothing behind", async () => {
     await using data = await scratch();
     const port = await freePort();
     await using broker = start(["broker", name, "--port", `${port}`], { TEST_SERVERS_FOLDER: data.path });
-    const [, line] = await broker.outputs(/^export (.*)\n/m);
-    const env = Object.fromEntries(line.split(" ").map((pair) => pair.split("=")));
+    const [, lines] = await broker.outputs(/\n\n(.*TOKEN=.*\n)/s);
+    // The commands read `.env` with dotenv, and so does wrangler with `.dev.vars`.
+    const env = parse(lines);
     expect(env.EDDY_BROKER).toEndWith(`://127.0.0.1:${port}`);
 
     expect(await start(["enqueue", "emails", EMAIL], env).ended()).toMatchObject({ code: 0, err: "" });
