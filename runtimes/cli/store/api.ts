@@ -13,6 +13,8 @@ export interface Api {
   /** The address of the HTTP API, with the path that it is mounted at. */
   readonly url: URL;
   readonly token: string | undefined;
+  /** The variable that the token came from. */
+  readonly variable?: string | undefined;
   readonly platform: Pick<Platform, "fetch">;
 }
 
@@ -60,7 +62,7 @@ export function chosenApi(flags: TargetFlags, { env, platform, shell, partition 
   const token = variable && env[variable];
   if (token && !isToken(token))
     throw new UsageError(`Invalid ${variable}: expected printable ASCII without spaces`);
-  return { url: urlIn(partition, url), token, platform };
+  return { url: urlIn(partition, url), token, variable, platform };
 }
 
 /** Returns the address of a partition's API. */
@@ -107,10 +109,11 @@ const TIMEOUT_MS = 120_000;
  * @throws {CommandError} if there is no such response. It is an {@linkcode ApiError} if the API refused.
  */
 export async function request<Reply>(
-  { url, token, platform }: Api,
+  api: Api,
   path: string,
   { expects, body, signal = AbortSignal.timeout(TIMEOUT_MS) }: ApiRequest<Reply>,
 ): Promise<Reply> {
+  const { url, token, platform } = api;
   const { origin } = url;
   let response: Response;
   try {
@@ -132,7 +135,7 @@ export async function request<Reply>(
   if (reply.code === "partition-required") throw new PartitionNeeded(reply.partitions);
   const { status } = response;
   const advice = mayBeLogin(status, reply) ? `. ${LOGIN_ADVICE}` : "";
-  throw new ApiError(`${origin} ${refusalText(status, reply, Boolean(token))}${advice}`, status, reply);
+  throw new ApiError(`${origin} ${refusalText(status, reply, api)}${advice}`, status, reply);
 }
 
 export const LOGIN_ADVICE =
@@ -145,9 +148,9 @@ export function mayBeLogin(status: number, { code }: ApiError["reply"]): boolean
   return status >= 300 && status < 400;
 }
 
-function refusalText(status: number, { error, code, queues }: ApiError["reply"], hasToken: boolean): string {
+function refusalText(status: number, { error, code, queues }: ApiError["reply"], api: Api): string {
   if (status === 401) {
-    const fault = hasToken ? "refused the token" : "needs a token";
+    const fault = api.token ? "refused the token" : "needs a token";
     return `${fault}. Set EDDY_TOKEN, EDDY_HTTP_TOKEN or EDDY_HTTP_READ_TOKEN to the worker's`;
   }
   if (status < 400) return "redirects. Set --url to the address that it redirects to, if you trust it";
@@ -157,5 +160,6 @@ function refusalText(status: number, { error, code, queues }: ApiError["reply"],
   }
   // The text of another service may echo the token.
   const isFromEddy = typeof error === "string" && typeof code === "string";
-  return `responded with ${status}${isFromEddy ? `: ${error}` : ""}`;
+  const source = status === 403 && api.variable ? ` to the token in ${api.variable}` : "";
+  return `responded with ${status}${source}${isFromEddy ? `: ${error}` : ""}`;
 }

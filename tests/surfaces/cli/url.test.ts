@@ -172,6 +172,16 @@ test("a read token shows a job, and changes nothing", async () => {
   expect((await read("job")).out).toContain("state     delayed");
 });
 
+test.each([
+  ["EDDY_HTTP_READ_TOKEN", env],
+  ["EDDY_TOKEN", {}],
+])("a 403 says that the token came from %s", async (variable, others) => {
+  const options = { env: { ...others, [variable]: "reader" } };
+  const { err } = await eddy(["pause", "reports", "--url", urls.process], options);
+  expect(err).toContain(`responded with 403 to the token in ${variable}: `);
+  expect(err).not.toContain("reader");
+});
+
 test("mistakes are named", async () => {
   using moved = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => Response.redirect(urls.process) });
   for (const [url, args, code, text] of [
