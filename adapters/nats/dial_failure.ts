@@ -67,6 +67,7 @@ const FIX = "Use the port of nats-server's websocket {} block, and wss:// if it 
  * connect" for a DNS error.
  */
 const HINTS: readonly (readonly [RegExp, ConnectFailure, why: string])[] = [
+  [/NotCapable/, "unopened", "this process may not connect to it. On Deno, pass --allow-net"],
   [
     /ENOTFOUND|EAI_AGAIN|dns error|lookup/i,
     "unknownHost",

@@ -263,10 +263,10 @@ export class NatsLink {
       );
     } catch (error) {
       socket?.close();
-      const { code, message } = Object(error);
+      const { code, name, message } = Object(error);
       const opened = socket?.opened === true;
       const said = socket?.firstWords ?? "";
-      const hint = [opened ? message : "", socket?.hint, /^-ERR .*/m.exec(said)].join(" ");
+      const hint = [opened ? message : name, socket?.hint, /^-ERR .*/m.exec(said)].join(" ");
       const greeted = said.startsWith("INFO {");
       return whyNoConnection({ code, refusal, opened, greeted, hint, timeoutMs: connectTimeoutMs }, explain);
     }

@@ -46,6 +46,9 @@ export function connectionFailure(error: unknown, timeoutMs?: number): RequestFa
     const why = "was not asked, because this invocation has used up its requests (Too many subrequests)";
     return new RequestFailure(why, "unchanged");
   }
+  if (error instanceof Error && error.name === "NotCapable") {
+    return new RequestFailure("may not be reached; run Deno with --allow-net", "unchanged");
+  }
   const code = (error as { code?: unknown } | null)?.code;
   const shown = typeof code === "string" && /^[A-Za-z_]{1,40}$/.test(code) ? ` (${code})` : "";
   return new RequestFailure(`cannot be reached, or closed the connection${shown}`);

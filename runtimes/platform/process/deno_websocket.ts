@@ -23,13 +23,25 @@ const CLOSE_TIMEOUT_MS = 3_000;
  * @throws {SyntaxError} when the URL is not a `ws:` or `wss:` URL, or has a fragment.
  */
 export function openWebSocket(url: string): WebSocket {
-  const Ws = loadWs();
+  // Through `ws`, Deno 2.5 reports a missing permission as a refused connection. Its own WebSocket names it.
+  const Ws = isDenied(url) ? undefined : loadWs();
   const socket =
     Ws === undefined ? new WebSocket(url) : withCloseTimeout(new Ws(url, { perMessageDeflate: false }));
   socket.binaryType = "arraybuffer";
   // Without a listener an error would end the process.
   socket.addEventListener("error", () => {});
   return socket;
+}
+
+/** True if Deno does not permit the connection. In a terminal it asks first, as connecting would. */
+function isDenied(url: string): boolean {
+  if (!/^wss?:/.test(url) || !URL.canParse(url)) return false;
+  const { hostname, port, protocol } = new URL(url);
+  const host = `${hostname}:${port || (protocol === "wss:" ? 443 : 80)}`;
+  const { Deno } = globalThis as {
+    Deno?: { permissions?: { requestSync?(asked: object): { state: string } } };
+  };
+  return Deno?.permissions?.requestSync?.({ name: "net", host }).state === "denied";
 }
 
 type WsSocket = WebSocket & { terminate(): void };
