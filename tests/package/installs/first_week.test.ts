@@ -64,7 +64,7 @@ describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", 
       .text.split("\n")
       .find((line) => line.startsWith(`| ${name} `));
     const [install, serve, init] = row.match(/(?<=\| `)[^`]+/g);
-    let home;
+    let home: Awaited<ReturnType<typeof scratch>>;
 
     // The script that has started the tests names npm and its Node in these variables.
     const inherited = Object.keys(process.env).filter((key) => /^(npm_(?!config_registry)|NODE$)/.test(key));
