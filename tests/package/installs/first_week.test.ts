@@ -24,7 +24,7 @@ const RUNTIMES = {
     add: "bun add hono valibot @upstash/redis nats.ws",
     test: "bun test",
     frozen: "bun install --frozen-lockfile",
-    pack: "bun pm pack",
+    pack: "bun install && bun pm pack --ignore-scripts",
     upgrade: `cp ../eddy/*.tgz . && bun add eddy@file:eddy-${NEXT}.tgz`,
   },
   Deno: {
@@ -33,7 +33,7 @@ const RUNTIMES = {
     add: "deno add npm:hono npm:valibot npm:@upstash/redis npm:nats.ws npm:ws && deno install && deno lint",
     test: "deno task test",
     frozen: "deno install --frozen",
-    pack: "deno task build && deno task init ../fresh",
+    pack: "deno install && deno task build && deno task init ../fresh",
     upgrade: "rm -r vendor/eddy && cp -r ../fresh/vendor/eddy vendor && deno install",
   },
   Node: {
