@@ -17,6 +17,7 @@ const SOURCE = /\.[cm]?[jt]sx?$|(^|[\\/])(package|[jt]sconfig.*|deno)\.jsonc?$/;
 
 /** Editors and formatters write several times for one save. The restart waits for so many milliseconds. */
 const QUIET_MS = 100;
+const POLL_MS = 300;
 
 /**
  * Runs this process's command without `--watch` until a stop signal comes, and returns the exit code. Each
@@ -71,7 +72,7 @@ export async function runWatching(context: Context, file: string | undefined, lo
   }
 }
 
-/** Watches these files, and the sources in these folders. Skips `node_modules` and hidden folders. */
+/** Watches these files, and the sources in these folders. Skips packages and hidden folders. */
 function watchSources(folders: readonly string[], files: readonly string[]): FSWatcher {
   const roots = folders.map((folder) => resolve(folder));
   const named = new Set([...roots, ...files.map((file) => resolve(file))]);
@@ -79,8 +80,12 @@ function watchSources(folders: readonly string[], files: readonly string[]): FSW
   return watch([...named], {
     ignoreInitial: true,
     ignorePermissionErrors: true,
+    // Deno's events include reads, which chokidar takes for changes, and which can hide a write.
+    usePolling: "Deno" in globalThis,
+    interval: POLL_MS,
     ignored(path, stats) {
       if (named.has(resolve(path))) return false;
+      if (resolve(path) === resolve("vendor/eddy")) return true;
       if (stats?.isFile() && !SOURCE.test(path)) return true;
       return roots.every((root) => relative(root, path).split(sep).some(isSkipped));
     },

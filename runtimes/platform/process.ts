@@ -93,6 +93,10 @@ class StopSignals {
     this.#first = { signal, at: now };
     for (const fn of this.#fns) fn(signal);
   };
+  /** Deno 2.5 passes no signal's name to a listener. */
+  readonly #listeners = (Object.keys(STOP_SIGNALS) as StopSignal[]).map(
+    (signal) => [signal, () => this.#onSignal(signal)] as const,
+  );
 
   add(fn: (reason: string) => void): () => void {
     if (this.#fns.length === 0) this.#listen(true);
@@ -107,9 +111,9 @@ class StopSignals {
   }
 
   #listen(on: boolean): void {
-    for (const signal of Object.keys(STOP_SIGNALS) as StopSignal[]) {
-      if (on) process.on(signal, this.#onSignal);
-      else process.off(signal, this.#onSignal);
+    for (const [signal, listener] of this.#listeners) {
+      if (on) process.on(signal, listener);
+      else process.off(signal, listener);
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
  * `eddy/workers` outside a Worker, so that tests and commands can import a Worker's jobs. Node and Bun choose
- * it by the condition `node-addons`, which bundlers do not set.
+ * it by the condition `node-addons`, which bundlers do not set, and Deno by `deno`.
  *
  * @module
  */

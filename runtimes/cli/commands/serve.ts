@@ -6,7 +6,10 @@
 import type { LogSink } from "../../../src/log.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import type { Address } from "../../address.ts";
+import type { Jobs } from "../../app/app_jobs.ts";
+import { brokerSpec } from "../../app/options.ts";
 import { commandHooks } from "../../app/process/command_hooks.ts";
+import { describeBroker } from "../../brokers/spec.ts";
 import { InFlight } from "../../in_flight.ts";
 import { type Context, defineCommand, FAILED_HELP, HANDLER_OPTIONS, SIGNAL_EXITS } from "../command.ts";
 import { EventLog } from "../event_log.ts";
@@ -68,7 +71,11 @@ async function serve(
   commandHooks().server = { log, stopping: stopping.signal, waitUntil };
   const { file, entry, jobs } = await loadApp(named, context);
   const { queues, graceMs } = jobs.worker();
-  log("info", "Starting", { app: file, queues: queues.map(({ handler }) => handler.queue.name).join(",") });
+  log("info", "Starting", {
+    app: file,
+    broker: brokerOf(jobs, context),
+    queues: queues.map(({ handler }) => handler.queue.name).join(","),
+  });
   if (entry.scheduled !== undefined && entry.scheduled !== jobs.scheduled)
     log("warn", "No cron calls your own `scheduled` here. Use the option schedules of createJobs", {});
 
@@ -80,7 +87,7 @@ async function serve(
   // Listen first. If the address is taken, no job may lose an attempt.
   const server = await context.shell.serve(address, (request) => {
     const response = starting.promise
-      .then(() => respond(entry, request, context.env, { waitUntil, passThroughOnException() {} }))
+      .then(() => respond(entry, copyOf(request), context.env, { waitUntil, passThroughOnException() {} }))
       .catch((error) => {
         log("error", "A request has failed", faultFields(error));
         return new Response("Internal Server Error", { status: 500 });
@@ -102,6 +109,19 @@ async function serve(
     // Requests and handlers could enqueue until now.
     await jobs.close();
   }
+}
+
+/** Describes the broker, if the app has only one and a URL names it. */
+function brokerOf(jobs: Jobs, { env }: Context): string | undefined {
+  const broker = jobs.brokerOption();
+  if (typeof broker === "function" || jobs.partitionsOption() !== undefined) return undefined;
+  return describeBroker(brokerSpec(broker, env));
+}
+
+/** Returns a request as on Workers. Bun and Deno drop the headers after the response, and Node's is a stand-in. */
+function copyOf({ url, method, headers, body, signal }: Request): Request {
+  const content = method === "GET" || method === "HEAD" ? null : body;
+  return new Request(url, { method, headers, body: content, signal, duplex: "half" } as RequestInit);
 }
 
 async function respond(entry: Entry, ...args: Parameters<Entry["fetch"]>): Promise<Response> {

@@ -19,6 +19,12 @@ function isGranted(permission: Deno.PermissionDescriptor): boolean {
   return state === "granted" && !partial;
 }
 
+/** Returns how users start this program outside the checkout. */
+function inProject(main: string): string {
+  if (main.includes("/vendor/eddy/")) return "deno task eddy";
+  return main.endsWith(".js") ? `deno run -A ${main}` : `deno run ${main}`;
+}
+
 /** Returns the Shell of a Deno process. */
 export function denoShell(): Shell {
   const main = programPath("deno/main");
@@ -29,7 +35,7 @@ export function denoShell(): Shell {
     platform: denoPlatform(),
     start: hasTasks
       ? { any: "deno task eddy", script: (name) => `deno task ${name}` }
-      : { any: main.endsWith(".js") ? `deno run -A ${main}` : `deno run ${main}` },
+      : { any: inProject(main) },
     permissionHint: (command, flags) =>
       hasTasks
         ? `To permit it, add it to ${flags} of the task in deno.json, or start \`deno run FLAGS runtimes/deno/main.ts ${command}\` with flags of your own.`

@@ -59,13 +59,10 @@ async function run(args: readonly string[], options: TaskOptions = {}): Promise<
 /** Starts a task's command without `deno task`, so that a signal reaches it alone. */
 function heldWorker(command: "worker" | "drain", broker: string, url: string, more: readonly string[] = []) {
   const { tasks } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
-  return new RunningCommand(
-    ["bash", "-c", `exec ${tasks[command].command} "$@"`, "bash", HELD, "--broker", broker, ...more],
-    {
-      cwd: ROOT,
-      env: { NO_COLOR: "1", EDDY_TEST_URL: url, PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}` },
-    },
-  );
+  return new RunningCommand([...tasks[command].command.split(" "), HELD, "--broker", broker, ...more], {
+    cwd: ROOT,
+    env: { NO_COLOR: "1", EDDY_TEST_URL: url },
+  });
 }
 
 async function backlog(broker: string, count: number): Promise<void> {

@@ -1,7 +1,7 @@
 // needs: registry, history, redis, nats
 /** A user with one runtime follows the README, from a clone to an upgrade. Each test builds on the one before. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { cpSync, existsSync, mkdirSync, realpathSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, realpathSync, renameSync, symlinkSync } from "node:fs";
 import { VERSION } from "../../../runtimes/cli/version.ts";
 import { cleanEnv, ROOT } from "../../hosts/inside/process.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
@@ -88,7 +88,10 @@ describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", 
     }
     async function stop(command) {
       command.signal("SIGTERM");
-      expect(await command.ended()).toMatchObject({ code: 0, out: expect.stringContaining("Stopped") });
+      expect(await command.ended()).toMatchObject({
+        code: 0,
+        out: expect.stringMatching(/reason=SIGTERM.+Stopped/s),
+      });
     }
     async function expectServed(folder, path, body, logged) {
       await using server = start(serve, folder, { EDDY_TOKEN: "dev" });
@@ -163,6 +166,24 @@ describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", 
       await run(`${tools.upgrade} && rm -rf node_modules eddy-${VERSION}.tgz && ${tools.frozen}`, "other");
       expect(await run(`${tools.eddy} --version`, "other")).toContain(NEXT);
       expect(await run(`${tools.run} drain`, "other")).toContain("Hello, Early!");
+    });
+
+    test("a file with eddy/workers is served, and restarts once for each save", async () => {
+      const file = home.file("other/worker.ts");
+      const source = (await Bun.file(file).text()).replace("eddy/app", "eddy/workers");
+      await Bun.write(file, source);
+      await using server = start(`${tools.eddy} serve --watch`, "other");
+      try {
+        await server.outputs(/Ready/);
+        for (const save of [1, 2, 3]) {
+          await Bun.write(`${file}.new`, `${source}console.log("Save ${save}");`);
+          renameSync(`${file}.new`, file);
+          await server.outputs(RegExp(`Save ${save}.+Ready`, "s"));
+        }
+      } finally {
+        await stop(server);
+      }
+      expect(server.out.match(/Restarting/g)).toHaveLength(3);
     });
 
     test.each(Object.entries(BROKERS))("the README's app stops under traffic on %s", async (_, env) => {

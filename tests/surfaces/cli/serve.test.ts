@@ -52,6 +52,10 @@ const routes = {
     throw new Error("Private");
   },
   nothing() {},
+  async copy(request, _, ctx) {
+    ctx.waitUntil(held("headers").then(() => console.log("Sent by " + request.headers.get("user-agent"))));
+    return new Response(await new Request(request).text());
+  },
 };
 export class EddyQueue extends jobs.QueueObject {}
 export default {
@@ -93,6 +97,7 @@ describe.each(RUNTIMES)("%s", (runtime) => {
     await app.write(".env", "GREETING=Hello\nEDDY_BROKER=memory:");
     const { server, url, port, post, stop } = await app.serve();
     expect(url).toStartWith("http://127.0.0.1:");
+    expect(server.out).toContain("broker=memory");
     // A browser opens connections before it needs them.
     await once(
       connect(port, "127.0.0.1").on("error", () => {}),
@@ -107,6 +112,9 @@ describe.each(RUNTIMES)("%s", (runtime) => {
     expect(await (await post("env")).text()).toBe("Hello");
     await post("mail", "first");
     await server.outputs(/INFO +Sending first/);
+    expect(await (await post("copy", "body")).text()).toBe("body");
+    await app.write("headers");
+    expect((await server.outputs(/Sent by (\w+)/))[1]).toBe("Bun");
     const stream = await post("stream");
     expect(stream.status).toBe(200);
     await stop();

@@ -255,8 +255,8 @@ describe("invalid usage exits with 2, says what is wrong and points to --help", 
   test("an unknown command", async () => {
     for (const [name, sentence] of [
       ["statz", 'Unknown command "statz". Did you mean "stats"?'],
-      ["hush", 'Unknown command "hush". Use one of init, worker, '],
-      ["a b\u001b", "Unknown command. Use one of init, worker, "],
+      ["hush", 'Unknown command "hush". Use one of init, serve, worker, '],
+      ["a b\u001b", "Unknown command. Use one of init, serve, worker, "],
     ] as const) {
       const { code, out, err } = await eddy([name, "--help"]);
       expect([code, out]).toEqual([2, ""]);
