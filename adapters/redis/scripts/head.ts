@@ -94,7 +94,8 @@ local function is_denied(text) return ${DENIED.map((words) => `contains(text, "$
 
 -- Finds out with one command which keys need no reading. Returns a set of the common keys that may exist, and
 -- true if a rare one does. EXISTS counts a key as often as it is named, so each common key gets one bit.
--- A server that counted each key once would only seem to have a rare one.
+-- A server that counted each key once would only seem to have a rare one. The third result is true if the
+-- count rules that out.
 local function existing(common, rare)
   local unit, names, found = #common + #rare + 1, rare, {}
   for i, key in ipairs(common) do
@@ -103,7 +104,7 @@ local function existing(common, rare)
   local count = call('EXISTS', unpack(names))
   local has_rare = count % unit > 0
   for i, key in ipairs(common) do found[key] = has_rare or count / unit % 2 ^ i >= 2 ^ (i - 1) end
-  return found, has_rare
+  return found, has_rare, count >= unit
 end
 
 -- The keys whose changes also go to an index. See id_index.ts, which defines index_command.
