@@ -41,8 +41,8 @@ export interface BrokerDrainsOptions
   withBroker(platform: Platform, drain: (broker: Broker) => Promise<DrainReport>): Promise<DrainReport>;
   /** True if somebody reads the `left` of the reports. Default false. */
   readonly countsLeft?: boolean;
-  /** Set to log the report of each drain that had jobs, with these fields. */
-  readonly logsAs?: object;
+  /** Receives the report of each drain that had jobs. Must not throw. */
+  readonly onDrained?: (report: DrainReport) => void;
   /** Returns the longest pause after a drain, in milliseconds. By default the object does not poll. */
   idleMs?(report: DrainReport): number;
   /** Called when a job has left work in a queue that this object does not run. */
@@ -168,7 +168,7 @@ export class BrokerDrains {
       const report = await options.withBroker(this.#platform, (broker) => this.#drain(broker, signal));
       const { nextDueMs } = report;
       const jobs = report.jobs + report.acked + report.dead;
-      if (jobs > 0 && options.logsAs) this.#log("info", "Drained", { ...options.logsAs, ...report });
+      if (jobs > 0) options.onDrained?.(report);
       if (goesOn(report) && !signal.aborted) await this.events.renew();
       if (jobs > 0 || nextDueMs !== 0) this.#backoff.begin();
       const retryMs = nextDueMs === 0 ? this.#backoff.next(this.#platform.random()) : Infinity;

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { envContext } from "../../../platform/workers/env_context.ts";
 import { type ObjectEvents, objectContext } from "../../../workers/objects/events.ts";
 import type { WorkersHost } from "../host.ts";
 import { BINDING_FIX, type Poke, stubOf } from "./binding.ts";
@@ -24,6 +25,14 @@ interface LocalObject {
 /** The objects in this isolate, by their events. Their own handlers poke them without a request. */
 export const localObjects: WeakMap<object, LocalObject> = new WeakMap();
 
+const muted = envContext("mutedPokes");
+
+/** Runs work whose changes poke no object, even after an `await`. Its jobs wait for the next drain. */
+export function withoutPokes(work: () => void): void {
+  if (muted) muted.run(true, work);
+  else work();
+}
+
 interface Planned {
   /** When the newest poke was sent or is planned, in Unix milliseconds. */
   at: number;
@@ -41,6 +50,7 @@ export class Pokes {
 
   /** Pokes an object soon, by default for all of its queues. */
   plan(role: Role, queue?: string): void {
+    if (muted?.getStore()) return;
     const name = objectName(this.#host.settings, role);
     const local = localObjects.get(objectContext?.getStore() as object);
     if (local?.name === name) return local.poke(queue === undefined ? undefined : [queue]);

@@ -13,7 +13,7 @@ import { objectContext } from "../../../workers/objects/events.ts";
 import type { ObjectContext } from "../../../workers/types.ts";
 import type { WorkersHost } from "../host.ts";
 import type { Poke } from "./binding.ts";
-import { localObjects, Pokes } from "./pokes.ts";
+import { localObjects, Pokes, withoutPokes } from "./pokes.ts";
 import { firstRole, nextRoles, objectName, queuesOf, type Role, withSlotsOf } from "./roles.ts";
 
 export class RoleDrains {
@@ -34,18 +34,21 @@ export class RoleDrains {
     const askOthers = (): void => {
       for (const other of next) this.#inObject(() => pokes.plan(other));
     };
+    const options = drainOptions(host);
+    const fields = {
+      partition: settings.partition,
+      ...(role?.queue && { queue: role.queue, object: role.index }),
+    };
     this.host = host;
     this.#pokes = pokes;
     this.#own = queues;
     this.#others = namesOf(settings.worker(env)).filter((name) => !queues.includes(name));
     this.drains = new BrokerDrains(ctx, {
-      ...drainOptions(host),
+      ...options,
       definition,
       queues,
-      logsAs: {
-        partition: settings.partition,
-        ...(role?.queue && { queue: role.queue, object: role.index }),
-      },
+      // A log that enqueues this line would otherwise start one drain after another.
+      onDrained: (report) => withoutPokes(() => options.log?.("info", "Drained", { ...fields, ...report })),
       onElsewhere: (queue) => this.#passOn(queue),
       overflow: next.length > 0 ? { askOthers, isFirst: role?.index === 0 } : undefined,
       onLater: role?.index
