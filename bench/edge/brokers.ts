@@ -4,8 +4,7 @@
  * @module
  */
 import { nkeys } from "nats.ws";
-import { freePort } from "../../tests/support/kept_server.ts";
-import { startNats } from "../../tests/support/nats_server.ts";
+import { startCountingNats } from "../support/counting_nats.ts";
 import { startRedisHttp } from "../support/servers.ts";
 
 export interface EdgeBroker extends AsyncDisposable {
@@ -35,11 +34,9 @@ export async function edgeRedis(): Promise<EdgeBroker> {
 
 export async function edgeNats(): Promise<EdgeBroker> {
   const key = nkeys.createUser();
-  const monitor = `127.0.0.1:${await freePort()}`;
-  const server = await startNats({
-    config: `http: "${monitor}"
-      authorization { users: [{ user: app, password: secret }, { nkey: ${key.getPublicKey()} }] }`,
-  });
+  const server = await startCountingNats(
+    `authorization { users: [{ user: app, password: secret }, { nkey: ${key.getPublicKey()} }] }`,
+  );
   // A server without an operator ignores the JWT, and checks the signature.
   const file = Object.entries({
     "NATS USER JWT": "e30.e30.e30",
@@ -50,11 +47,7 @@ export async function edgeNats(): Promise<EdgeBroker> {
     credentials: { EDDY_BROKER: server.url, EDDY_NATS_CREDS: file.join("\n") },
     flags: ["nodejs_compat"],
     lingerMs: 1_100,
-    async requests() {
-      const response = await fetch(`http://${monitor}/connz?state=all`);
-      const { connections } = (await response.json()) as { connections: { in_msgs: number }[] };
-      return connections.reduce((sum, one) => sum + one.in_msgs, 0);
-    },
-    [Symbol.asyncDispose]: () => server.stop(),
+    requests: server.messages,
+    [Symbol.asyncDispose]: server[Symbol.asyncDispose],
   };
 }

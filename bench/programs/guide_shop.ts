@@ -1,6 +1,6 @@
 /**
  * Counts the Redis commands of the guide's app under wrangler: `bun bench/programs/guide_shop.ts`.
- * It takes eight minutes, five of them idle.
+ * With the argument `nats`, it counts the messages to NATS. It takes eight minutes, five of them idle.
  *
  * @module
  */
@@ -8,6 +8,7 @@ import { commandWith } from "../../tests/package/guide/files.ts";
 import { startShop } from "../../tests/package/guide/shop.ts";
 import { startRedisOverHttp } from "../../tests/support/gateway.ts";
 import { until } from "../../tests/support/until.ts";
+import { startCountingNats } from "../support/counting_nats.ts";
 import { commandsOf } from "../support/redis_cost.ts";
 
 const SAMPLES: number = 5;
@@ -15,8 +16,18 @@ const SAMPLES: number = 5;
 const PAUSE_MS: number = 3_000;
 
 await using stack = new AsyncDisposableStack();
-const redis = stack.adopt(await startRedisOverHttp({}, { token: "dev" }), (one) => one.stop());
-await using shop = await startShop("workerd", redis.gateway.url, async (path) => {
+
+async function startBroker(): Promise<{ url: string; unit: string; used(): Promise<number> }> {
+  if (process.argv[2] === "nats") {
+    const { url, messages } = stack.use(await startCountingNats('authorization { token: "dev" }'));
+    return { url, unit: "messages", used: messages };
+  }
+  const redis = stack.adopt(await startRedisOverHttp({}, { token: "dev" }), (one) => one.stop());
+  return { url: redis.gateway.url, unit: "commands", used: () => commandsOf(redis) };
+}
+
+const broker = await startBroker();
+await using shop = await startShop("workerd", broker.url, async (path) => {
   await Bun.sleep(path === "/summarize" ? 10_000 : 50 + 200 * Math.random());
   return undefined;
 });
@@ -33,9 +44,9 @@ async function order(n: number): Promise<void> {
 }
 
 async function count(what: string, samples: number, work: (n: number) => Promise<unknown>): Promise<void> {
-  const before = await commandsOf(redis);
+  const before = await broker.used();
   for (let n = 1; n <= samples; n++) await work(n);
-  console.log(`${what}: ${((await commandsOf(redis)) - before) / samples} commands`);
+  console.log(`${what}: ${((await broker.used()) - before) / samples} ${broker.unit}`);
 }
 
 // A queue's first use costs more.
