@@ -77,10 +77,16 @@ export interface Host extends WorkMethods {
   waitUntil(work: Promise<unknown>): boolean;
   /** False if the jobs run without drains, or must not run in this deployment. */
   needsWake(): boolean;
-  /**
-   * Reports a change to the objects that run the drains, if there are any. Does not wait, and never throws.
-   *
-   * @param queue the only queue that may have new work. Default: any.
-   */
-  poke?(queue?: string, isInTransaction?: boolean): void;
+  /** Reports a change to the objects that run the drains, if there are any. Does not wait, and never throws. */
+  poke?(work?: NewWork): void;
+}
+
+/** The work that a change may have left. */
+export interface NewWork {
+  /** The only queue that may have it. Default: any. */
+  readonly queue?: string | undefined;
+  /** True if it is one new job without a delay. Default false. */
+  readonly isReady?: boolean | undefined;
+  /** True if it only exists once the caller's transaction commits. Default false. */
+  readonly isInTransaction?: boolean;
 }

@@ -14,6 +14,7 @@ import {
   METHOD_NAMES,
   METHODS,
   type MethodName,
+  type ResultOf,
   snapshot,
   withHeaders,
 } from "./methods.ts";
@@ -36,21 +37,22 @@ interface App {
 export function lazyProducer(produce: Host["produce"], app: App, isInTransaction = false): ProducerMethods {
   const { headers, waking } = app;
   const call = async <Name extends MethodName>(name: Name, given: ArgumentsOf<Name>): Promise<unknown> => {
-    const { writes, staysInQueue, enqueues, ifUnused } = METHODS[name];
+    const { writes, staysInQueue, enqueues, addedReadyJob, ifUnused } = METHODS[name];
     const args = snapshot(name, headers ? withHeaders(name, given, headers) : given);
     const queue = args[0] as QueueName;
-    let result: unknown;
+    let result: ResultOf<Name>;
     try {
       result = await produce((producer) => Reflect.apply(producer[name], producer, args));
     } catch (error) {
       if (error instanceof QueueAbsentError && ifUnused && app.owns(queue)) return ifUnused();
       // The change may have arrived.
       if (writes && (error instanceof EnqueueError || error instanceof BrokerError))
-        await waking.changed([], isInTransaction);
+        await waking.changed([], { isInTransaction });
       throw error;
     }
     const only = staysInQueue?.(...args) ? queue.name : undefined;
-    if (writes) await waking.changed(enqueues?.(...args), isInTransaction, only);
+    const isReady = addedReadyJob?.(result, ...args);
+    if (writes) await waking.changed(enqueues?.(...args), { queue: only, isInTransaction, isReady });
     if (enqueues) app.onEnqueued(queue);
     return result;
   };

@@ -39,6 +39,8 @@ export interface Method<Name extends MethodName> {
   readonly eachJob?: (change: ChangeJob, ...args: ArgumentsOf<Name>) => ArgumentsOf<Name>;
   /** Returns the options of the jobs that it enqueues. */
   readonly enqueues?: (...args: ArgumentsOf<Name>) => readonly (EnqueueOptions | undefined)[];
+  /** True if the call has added exactly one job, without a delay. Default false. */
+  readonly addedReadyJob?: (result: ResultOf<Name>, ...args: ArgumentsOf<Name>) => boolean;
   /** Returns the result for a queue of the app that the broker does not have yet. */
   readonly ifUnused?: () => ResultOf<Name>;
 }
@@ -54,6 +56,7 @@ export const METHODS: { readonly [Name in MethodName]: Method<Name> } = {
     copy: (queue, body, options) => [queue, new EncodedBody(queue, body), copy(options)],
     eachJob: (change, queue, body, options) => [queue, body, change(options, queue)],
     enqueues: (_, __, options) => [options],
+    addedReadyJob: ({ duplicate }, _, __, options) => !duplicate && !options?.delay && !options?.delayMs,
   },
   enqueueMany: {
     ...WRITES,

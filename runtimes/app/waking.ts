@@ -7,7 +7,7 @@ import type { EnqueueOptions } from "../../src/define/enqueue_options.ts";
 import type { Platform } from "../../src/platform.ts";
 import { durationMs } from "../../src/util/duration.ts";
 import { type DrainReport, hostedDrain } from "../../src/worker/drain/drain.ts";
-import type { Host, RouteHandler } from "./host.ts";
+import type { Host, NewWork, RouteHandler } from "./host.ts";
 import type { Settings } from "./options.ts";
 import type { Waker } from "./waker.ts";
 
@@ -32,13 +32,8 @@ export interface Waking {
    * Call after a change that may have left work. Never rejects.
    *
    * @param jobs the options of the jobs that it has enqueued.
-   * @param queue the only queue that may have new work. Default: any.
    */
-  changed(
-    jobs?: readonly (EnqueueOptions | undefined)[],
-    isInTransaction?: boolean,
-    queue?: string,
-  ): Promise<void>;
+  changed(jobs?: readonly (EnqueueOptions | undefined)[], work?: NewWork): Promise<void>;
   /** Returns the dashboard's route, which also reports its changes. */
   route(route: RouteHandler): RouteHandler;
 }
@@ -47,8 +42,8 @@ export function waking({ waker }: Settings, host: () => Host, partition?: string
   let known: Platform | undefined;
   const platform = (): Platform => (known ??= host().platform());
   const needed = (): Waker | undefined => (waker && host().needsWake() ? waker : undefined);
-  const changed: Waking["changed"] = async (jobs = [], isInTransaction = false, queue) => {
-    host().poke?.(queue, isInTransaction);
+  const changed: Waking["changed"] = async (jobs = [], work = {}) => {
+    host().poke?.(work);
     const own = needed();
     if (own === undefined) return;
     const now = platform().wallNow();
@@ -56,7 +51,7 @@ export function waking({ waker }: Settings, host: () => Host, partition?: string
       (least, job) => Math.min(least, delayOf(job ?? {}, now)),
       jobs.length > 0 ? Infinity : 0,
     );
-    if (!isInTransaction) return await own.changed(platform(), partition, inMs, host().waitUntil);
+    if (!work.isInTransaction) return await own.changed(platform(), partition, inMs, host().waitUntil);
     const asking = own.uncommitted(platform(), inMs);
     if (!host().waitUntil(asking)) await asking;
   };

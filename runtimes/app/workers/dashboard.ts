@@ -48,7 +48,10 @@ export function routeWithFiles(jobs: BaseJobs, files: Hono, options: DashboardOp
         token: () => token,
         readToken: () => readToken,
       },
-      { changed: (queue) => host.poke?.(queue), inspect: (...args) => checkDrains(host.settings, ...args) },
+      {
+        changed: (queue) => host.poke?.({ queue }),
+        inspect: (...args) => checkDrains(host.settings, ...args),
+      },
     );
     return (request) => api(request, host.env, ctx);
   };

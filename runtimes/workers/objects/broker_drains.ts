@@ -77,6 +77,8 @@ export class BrokerDrains {
   #stopping = new AbortController();
   #round: Promise<void> | undefined;
   #isPoked = false;
+  /** Set by the poke that begins a round, until its first drain or another poke. */
+  #readyQueue: string | undefined;
   /** Makes the running drain claim again, or ends the pause before the next one. */
   #wake: ((queues?: readonly string[]) => void) | undefined;
   #overflow: Overflow | undefined;
@@ -100,8 +102,13 @@ export class BrokerDrains {
     this.#platform = platformOf(this.events, { ctx, plan, limits });
   }
 
-  /** Call when these queues, or any, may have new work. If that begins an event, tell `events` first. */
-  poke(queues?: readonly string[]): void {
+  /**
+   * Call when these queues, or any, may have new work. If that begins an event, tell `events` first.
+   *
+   * @param readyQueue the only one of them, if it has just got a job without a delay.
+   */
+  poke(queues?: readonly string[], readyQueue?: string): void {
+    this.#readyQueue = this.#round ? undefined : readyQueue;
     this.#isPoked = true;
     this.#wake?.(queues);
     this.#round ??= this.#runRound();
@@ -209,12 +216,15 @@ export class BrokerDrains {
       this.events.onGranted = () => poll(until(), []);
       if (this.#isPoked) poll();
     };
+    const readyQueue = this.#readyQueue;
+    this.#readyQueue = undefined;
     this.#isPoked = false;
     return hostedDrain(
       definition,
       { broker: this.events.pace(broker), platform, queues, budget, log: this.#log, on, signal },
       {
         countsLeft,
+        readyQueue,
         lingerMs: LONGEST_LINGER_MS,
         onStart,
         onElsewhere,

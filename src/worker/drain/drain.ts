@@ -96,6 +96,7 @@ async function openAndDrain(
     requestsAfter: _,
     inJobContext: __,
     lingerMs,
+    readyQueue,
     spent = NOTHING_SPENT,
     ...forLoop
   }: HostOptions,
@@ -137,7 +138,7 @@ async function openAndDrain(
   });
 
   const idle = new IdleQueues(loopDeps, loop, onElsewhere);
-  await idle.start();
+  await idle.start(readyQueue);
   if (remembers) recallMemos(queues, budget, idle.drainNote);
   const failWith = async (error: unknown): Promise<never> => {
     await recordFailure(loopDeps, error, idle.drainNote);

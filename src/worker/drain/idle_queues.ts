@@ -19,6 +19,8 @@ import { survey } from "./survey.ts";
 const LEAST_REQUESTS = 20;
 /** A later survey needs its own request, and one to open a queue or to send a forgotten script. */
 const POLL_REQUESTS = 2;
+/** The longest that a drain puts off its first survey, in milliseconds. */
+const MAX_UNSURVEYED_MS = 1_000;
 
 type IdleQueuesDeps = WorkerLoopDeps & { readonly budget: BudgetView };
 
@@ -49,9 +51,11 @@ export class IdleQueues {
   }
 
   /** Sorts the drain's queues into idle and wanted ones. Without a survey, all are wanted. */
-  async start(): Promise<void> {
-    const { broker, queues, budget, history } = this.#deps;
+  async start(readyQueue?: string): Promise<void> {
+    const { broker, budget, history } = this.#deps;
     const canSurvey = broker.survey !== undefined && budget.requests.has(LEAST_REQUESTS);
+    const ready = this.#deps.queues.find(({ handler }) => handler.queue.name === readyQueue);
+    const queues = canSurvey && ready ? this.#beginWith(ready) : this.#deps.queues;
     const outlooks = canSurvey
       ? await survey(this.#deps, queues, { withinMs: budget.time.leftMs, readsNote: history })
       : undefined;
@@ -59,6 +63,24 @@ export class IdleQueues {
     for (const [index, queue] of queues.entries()) this.#record(queue, outlooks?.[index]);
     budget.time.beginOpening();
     this.#planPoll();
+  }
+
+  /**
+   * Wants this queue, and puts off the survey of the others. After a quick job, the drain's last survey is
+   * then its only one. Returns the queues whose survey cannot wait.
+   */
+  #beginWith(ready: WorkerQueue): readonly WorkerQueue[] {
+    const { queues, budget, platform } = this.#deps;
+    // If queues store no memos, those are in the first queue's note.
+    const surveyed = budget.hasMemo ? [] : queues.slice(0, 1);
+    // A drain that ends without a survey reports this time, so its host starts another.
+    const dueAt = platform.now() + MAX_UNSURVEYED_MS;
+    for (const queue of queues.slice(surveyed.length)) {
+      if (queue === ready) this.#want(queue);
+      else this.#idle.set(queue, { delayed: 0, dueAt });
+    }
+    this.#endedBefore = -1;
+    return surveyed;
   }
 
   get count(): number {

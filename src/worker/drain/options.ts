@@ -139,6 +139,8 @@ export interface HostOptions {
   readonly requestsAfter?: number;
   /** False if nobody reads the report's `left`. A drain that ran jobs then skips counting. Default true. */
   readonly countsLeft?: boolean;
+  /** A queue that is known to have a ready job. The drain opens it first, and surveys the others later. */
+  readonly readyQueue?: string | undefined;
   /** Called when the loop has started. */
   readonly onStart?: (poll: PollDrain) => void;
   /** Receives the list of the open queues, which the drain keeps current. */

@@ -13,6 +13,8 @@ import { drainsOf } from "../host.ts";
 export interface Poke {
   /** The queues that may have new work. Default: all of the app. */
   readonly queues?: readonly string[];
+  /** Set if that is one queue, which has just got a job without a delay. Release 0.8.0 ignores it. */
+  readonly readyQueue?: string | undefined;
   /** The queues whose objects the caller pokes itself. */
   readonly except?: readonly string[];
   /** Set if the work is only due in so many milliseconds. */

@@ -48,8 +48,12 @@ export class Pokes {
     this.#host = host;
   }
 
-  /** Pokes an object soon, by default for all of its queues. */
-  plan(role: Role, queue?: string): void {
+  /**
+   * Pokes an object soon, by default for all of its queues.
+   *
+   * @param isReady true if the queue has just got a job without a delay.
+   */
+  plan(role: Role, queue?: string, isReady = false): void {
     if (muted?.getStore()) return;
     const name = objectName(this.#host.settings, role);
     const local = localObjects.get(objectContext?.getStore() as object);
@@ -64,7 +68,9 @@ export class Pokes {
     this.after(planned.at - now, () => {
       const queues = [...planned.queues];
       planned.queues.clear();
-      return this.send(role, queues.every((one) => one !== undefined) ? { queues } : undefined);
+      // If this poke had to wait, the drain of the last one may have run the job.
+      const readyQueue = isReady && planned.at === now && queues.length === 1 ? queue : undefined;
+      return this.send(role, queues.every((one) => one !== undefined) ? { queues, readyQueue } : undefined);
     });
   }
 

@@ -5,6 +5,7 @@
  */
 import { hostedDrain } from "../../../../src/worker/drain/drain.ts";
 import { brokerWarnings } from "../../broker_warnings.ts";
+import type { NewWork } from "../../host.ts";
 import { COMMIT_MS } from "../../waker.ts";
 import { drainsOf, type WorkersHost } from "../host.ts";
 import { GAP_MS, Pokes } from "./pokes.ts";
@@ -21,11 +22,11 @@ export function pokingHost(host: WorkersHost): WorkersHost {
   const warnIfUnused = (): void => {
     if (settings.objects.size > 0 || settings.locationHint) brokerWarnings(settings, [settings.log])(UNUSED);
   };
-  const poke = (queue?: string, isInTransaction = false): void => {
+  const poke = ({ queue, isReady, isInTransaction }: NewWork = {}): void => {
     if (drainsOf(settings) === undefined) warnIfUnused();
     // Eddy does not see the commit.
-    else if (isInTransaction) for (const ms of [GAP_MS, COMMIT_MS]) pokes.after(ms, () => poke(queue));
-    else if (queue !== undefined) pokes.plan(firstRole(settings, queue), queue);
+    else if (isInTransaction) for (const ms of [GAP_MS, COMMIT_MS]) pokes.after(ms, () => poke({ queue }));
+    else if (queue !== undefined) pokes.plan(firstRole(settings, queue), queue, isReady);
     else for (const role of firstRoles(settings)) pokes.plan(role);
   };
 

@@ -62,7 +62,7 @@ export class RoleDrains {
     });
   }
 
-  poked(depth: number | undefined, { queues, except = [], dueInMs }: Poke = {}): void {
+  poked(depth: number | undefined, { queues, readyQueue, except = [], dueInMs }: Poke = {}): void {
     const { drains } = this;
     drains.events.began(depth);
     // A Worker may have other settings. So may an object during a deploy, but its poke could go in circles.
@@ -70,7 +70,7 @@ export class RoleDrains {
       for (const queue of queues ?? this.#others) if (!except.includes(queue)) this.#passOn(queue);
     const own = this.#own.filter((queue) => queues?.includes(queue) ?? true);
     if (own.length === 0) return;
-    if (dueInMs === undefined) drains.poke(queues && own);
+    if (dueInMs === undefined) drains.poke(queues && own, readyQueue);
     else drains.expect(dueInMs);
   }
 

@@ -106,10 +106,10 @@ export class SimulatedObject {
   }
 
   /** A poke from a Worker, which begins an event. A cron's names no queues. */
-  poke(queues?: readonly string[]): void {
+  poke(queues?: readonly string[], readyQueue?: string): void {
     this.#began("poke");
     this.drains.events.began();
-    this.drains.poke(queues);
+    this.drains.poke(queues, readyQueue);
   }
 
   /** The global `fetch`. */

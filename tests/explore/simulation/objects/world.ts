@@ -109,7 +109,7 @@ export class ObjectWorld {
   async #arrive(plan: AppQueue, { atMs, count, delayMs = 0, isSilent }: Arrival): Promise<void> {
     const dueAt = Math.max(atMs + delayMs, isSilent ? nextCronAt(atMs) : 0);
     for (let left = count; left > 0; left--) await this.#enqueue(plan, dueAt, delayMs);
-    if (!isSilent) this.object.poke([plan.name]);
+    if (!isSilent) this.object.poke([plan.name], count === 1 && delayMs === 0 ? plan.name : undefined);
   }
 
   async #ending(plan: AppQueue): Promise<void> {
