@@ -30,6 +30,8 @@ export interface WorkerDefinition {
   readonly maxJobs?: number;
   /** @internal The binding whose objects run the jobs on Workers. Only set for the diagnosis. */
   readonly runsIn?: "EDDY_DRAINS" | "EDDY_QUEUE" | undefined;
+  /** @internal The number of objects of each queue that has its own. Only set for the diagnosis. */
+  readonly objects?: ReadonlyMap<string, number> | undefined;
   readonly history?: boolean | undefined;
   readonly log: WorkerOptions["log"];
   readonly around: WorkerOptions["around"];

@@ -40,10 +40,11 @@ export function createDashboard(jobs: BaseJobs, options: WorkersDashboardOptions
 export function routeWithFiles(jobs: BaseJobs, files: Hono, options: DashboardOptions): RouteHandler {
   const apiOf = (host: WorkersHost, { token, readToken }: Tokens): RouteHandler => {
     const runsIn = drainsOf(host.settings) ? "EDDY_DRAINS" : namespaceOf(host.settings) && "EDDY_QUEUE";
+    const objects = runsIn === "EDDY_DRAINS" ? host.settings.objects : undefined;
     const api = httpApi(
       {
         ...host.options,
-        definition: () => ({ ...host.settings.worker(host.env), runsIn }),
+        definition: () => ({ ...host.settings.worker(host.env), runsIn, objects }),
         dashboard: files,
         token: () => token,
         readToken: () => readToken,

@@ -36,6 +36,8 @@ export interface QueueFacts extends QueueReading {
   readonly name: string;
   /** @internal */
   readonly runsIn?: WorkerDefinition["runsIn"];
+  /** @internal The number of the queue's own objects, if it has any. */
+  readonly objects?: number | undefined;
   /** The handler's slots in one worker. 0 if the app has no handler, and undefined if the app is unknown. */
   readonly concurrency: number | undefined;
   /** Why the broker refuses the queue's options. */
@@ -147,18 +149,37 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
     return ["budget", drained, isUndrained ? `${budgetFix}. Also check that the cron still runs` : budgetFix];
   if (isUndrained || held === 0) return ["not-drained", drained, START_ONE];
   const limits = rules === undefined ? "" : " and its limits";
+  if (facts.objects && concurrency)
+    return ["behind", "The queue's objects are busy", doublingFix(name, concurrency, facts.objects, limits)];
   return ["behind", "The workers are busy", `Add workers, or raise the handler's concurrency${limits}`];
 }
 
-function connectionFix({ name, concurrency, runsIn }: QueueFacts): string {
-  const count = concurrency
-    ? Math.ceil(concurrency / CONNECTIONS_PER_OBJECT)
-    : "<a fifth of its concurrency>";
-  const line = `objects: { ${/^[a-z_]\w*$/i.test(name) ? name : `"${name}"`}: ${count} }`;
+function objectsLine(name: string, count: number | string): string {
+  return `objects: { ${/^[a-z_]\w*$/i.test(name) ? name : `"${name}"`}: ${count} }`;
+}
+
+/** More slots alone would bring no connections, and more objects alone no slots. */
+function doublingFix(name: string, concurrency: number, objects: number, limits = ""): string {
+  const example = `\`concurrency: ${2 * concurrency}\` and \`${objectsLine(name, 2 * objects)}\``;
+  return `Raise the handler's concurrency${limits}, together with objects in createJobs. For example, use ${example}`;
+}
+
+function connectionFix({ name, concurrency, runsIn, objects = 0 }: QueueFacts): string {
+  if (objects > 0 && objects === concurrency) return doublingFix(name, concurrency, objects);
+  const line = objectsLine(
+    name,
+    concurrency ? neededObjects(concurrency, objects) : "<a fifth of its concurrency>",
+  );
   if (runsIn === "EDDY_QUEUE")
     return `With EDDY_QUEUE, a queue has one object, so spread the jobs over more queues. Or move them to Redis or NATS, bind EDDY_DRAINS, and pass \`${line}\` to createJobs`;
   const fix = `Pass \`${line}\` to createJobs. Use more objects if a job makes several requests at once`;
   return runsIn ? fix : `${fix}. If EDDY_DRAINS is not bound yet, ${BIND_DRAINS}`;
+}
+
+/** If each slot has a connection already, the jobs make several requests at once. An object needs a slot. */
+function neededObjects(concurrency: number, objects: number): number {
+  const forSlots = Math.ceil(concurrency / CONNECTIONS_PER_OBJECT);
+  return objects < forSlots ? forSlots : Math.min(concurrency, 2 * objects);
 }
 
 /** Returns the limit that keeps the jobs back, with its cure. A rate does so if slots stay free. */

@@ -57,6 +57,7 @@ export async function diagnoseQueues(
       refusal: refused.get(name),
       workerError,
       runsIn: definition?.runsIn,
+      objects: definition?.objects?.get(name),
       lastDrain,
       abandoned: last && abandonedIn(last, name),
       anyLastAt: Math.max(0, ...lastAts),

@@ -107,6 +107,18 @@ export const CASES = {
       idle: {},
     },
   },
+  "a queue's own objects are full": {
+    only: ["EDDY_DRAINS"],
+    app: { EDDY_DRAINS: { objects: { scans: 2 } } },
+    queues: {
+      scans: {
+        options: { concurrency: 2 },
+        late: ["ends", ...Array(50).fill("hangs")],
+        cause: "behind",
+        says: "objects: { scans: 4 }",
+      },
+    },
+  },
   // An object starts its next drain at once.
   "the budget is too small": {
     only: ["cron"],

@@ -66,6 +66,15 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
   }, 240_000);
 });
 
+test.concurrent("if parallel requests fill a queue's own object, the fix is more than it has", async () => {
+  await using broker = await BROKERS.Redis();
+  const queues = { ...QUEUES, summaries: { concurrency: 5, requests: 5 } };
+  await using app = await backlog(broker, { EDDY_DRAINS: "EddyQueue" }, queues, {
+    objects: { summaries: 1 },
+  });
+  expect(await app.fix()).toMatch(/^Pass `objects: { summaries: 2 }`/);
+}, 240_000);
+
 test.concurrent("with EDDY_QUEUE, the fix is more queues", async () => {
   await using app = await backlog({}, { EDDY_QUEUE: "EddyQueue" }, QUEUES);
   expect(await app.fix()).toMatch(/^With EDDY_QUEUE.*more queues/);

@@ -4,8 +4,13 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { createJobs, queue } from "../../../runtimes/app/workers_nats.ts";
 
 const call = async () => void (await (await fetch(`${env.SINK}/call`)).text());
-const queues = Object.entries(JSON.parse(env.QUEUES)).map(([name, { isLocal, ...options }]) =>
-  queue(name).handle(isLocal ? () => new Promise((end) => setTimeout(end, 2_000)) : call, options),
+const queues = Object.entries(JSON.parse(env.QUEUES)).map(([name, { isLocal, requests = 1, ...options }]) =>
+  queue(name).handle(
+    isLocal
+      ? () => new Promise((end) => setTimeout(end, 2_000))
+      : () => Promise.all(Array.from({ length: requests }, call)),
+    options,
+  ),
 );
 const jobs = createJobs({ queues, ...JSON.parse(env.APP) });
 const dashboard = jobs.dashboard();
