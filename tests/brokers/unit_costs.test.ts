@@ -58,9 +58,20 @@ test("Redis over HTTP, in drains", async () => {
     commands: await commandsOf(redis),
   });
   const { job, order } = await inDrains(() => redis.connect(), counters);
-  expect([job, order?.requests]).toEqual([{ requests: 6, commands: 34 }, 15]);
+  expect([job, order?.requests]).toEqual([{ requests: 6, commands: 33 }, 15]);
   // Timing can save a command.
   expect(order?.commands).toBeLessThanOrEqual(121);
+});
+
+test("a job with a key on Redis, in drains", async () => {
+  await using stack = new AsyncDisposableStack();
+  const redis = stack.adopt(await startRedisOverHttp(), (one) => one.stop());
+  const hooks = queue("hooks").handle(() => {}, { limits: { perKey: { running: 2 } } });
+  const jobs = createJobs({ broker: () => redis.connect(), queues: [hooks], log() {} });
+  stack.defer(() => jobs.close());
+  const counters = async () => ({ commands: await commandsOf(redis) });
+  const work = () => jobs.enqueue(hooks, null, { key: "acme" }).then(() => jobs.drain());
+  expect(await least(counters, work)).toEqual({ commands: 46 });
 });
 
 test("Postgres, in drains", async () => {
