@@ -1,7 +1,16 @@
 // needs: registry, history, redis, nats
 /** A user with one runtime follows the README, from a clone to an upgrade. Each test builds on the one before. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { cpSync, existsSync, mkdirSync, realpathSync, renameSync, symlinkSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import { VERSION } from "../../../runtimes/cli/version.ts";
 import { cleanEnv, ROOT } from "../../hosts/inside/process.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
@@ -108,14 +117,19 @@ describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", 
       if (version) await sh(`npm install ${program}@${version}`, home.file("old"));
       const own = `${version ? home.file("old") : ROOT}/node_modules/${name === "Deno" ? "deno" : ".bin"}/${program}`;
       mkdirSync(home.file("bin"));
-      cpSync(realpathSync(own), home.file(`bin/${program}`));
+      symlinkSync(own, home.file(`bin/${program}`));
       for (const tool of name === "Node" ? [...SYSTEM, "npm"] : SYSTEM)
         symlinkSync(Bun.which(tool), home.file(`bin/${tool}`));
       const files = await Bun.$`git ls-files --cached --others --exclude-standard`.cwd(ROOT).text();
       for (const path of files.trim().split("\n"))
         if (existsSync(`${ROOT}/${path}`)) cpSync(`${ROOT}/${path}`, home.file(`eddy/${path}`));
     });
-    afterAll(() => home[Symbol.asyncDispose]());
+    afterAll(async () => {
+      // Bun 1.3 stands in for Node through links that it never renews.
+      for (const link of version ? globSync("/tmp/bun-node-*/*") : [])
+        if (readlinkSync(link).startsWith(home.file("old"))) rmSync(link);
+      await home[Symbol.asyncDispose]();
+    });
 
     test("the clone installs, and runs the example in each way", async () => {
       await run(install, "eddy");
