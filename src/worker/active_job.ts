@@ -44,6 +44,7 @@ import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
+import { requestSignal } from "../util/request_signal.ts";
 import { asGiven, assertKnownFields, invalid } from "../util/validate.ts";
 import { JobAbort } from "./job_abort.ts";
 import { watchBody } from "./watch_body.ts";
@@ -190,7 +191,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
   readonly fetch: Job["fetch"] = (input, init) => this.#fetch(input, init);
 
   async #fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
-    const own = init?.signal ?? (input instanceof Request ? input.signal : undefined);
+    const own = requestSignal(input, init);
     const ofJob = this.aborting.fetchSignal;
     const signal = own ? AbortSignal.any([own, ofJob]) : ofJob;
     const send: Platform["fetch"] = (...request) => this.#context.platform.fetch(...request);

@@ -25,6 +25,7 @@ export class BusyWorld extends World {
 
   #serve(input, init) {
     const { url, signal } = new Request(input, init);
+    signal.throwIfAborted();
     const [name, ms] = url.split("/").slice(3);
     this.sent.push({ name, at: this.platform.now() });
     return new Promise((resolve, reject) => {
@@ -34,8 +35,22 @@ export class BusyWorld extends World {
   }
 
   /** Calls the service through the global `fetch`. It answers after this many milliseconds. */
-  call(name, ms) {
-    return this.#meter.getStore()((...request) => this.#serve(...request), `http://127.0.0.1/${name}/${ms}`);
+  call(name, ms, timeoutMs) {
+    const url = `http://127.0.0.1/${name}/${ms}`;
+    if (timeoutMs === undefined) return this.fetch(url);
+    const client = new AbortController();
+    const cancel = this.platform.setTimer(timeoutMs, () => client.abort());
+    return this.fetch(url, { signal: client.signal }).finally(cancel);
+  }
+
+  /** The global `fetch` in a handler. */
+  fetch(input, init) {
+    return this.#meter.getStore()((...request) => this.#serve(...request), input, init);
+  }
+
+  /** Calls the broker from a handler, as `jobs.enqueue` does. */
+  callBroker() {
+    return this.#meter.getStore().toBroker((url) => this.#serve(url), "http://127.0.0.1/broker/10");
   }
 
   /** Returns when the service got the requests with this name. */

@@ -129,3 +129,69 @@ test("long requests are not aborted if a shared client sends them in the context
   const report = await drain(world, { work: [15, work, { concurrency: 5 }] });
   expect(report).toMatchObject({ jobs: 15, acked: 15 });
 });
+
+test("nor are they aborted while more of that client's requests wait", async () => {
+  const world = new BusyWorld("lasting");
+  let shared = null;
+  const work = (job) => {
+    shared ??= job.fetch;
+    return times(3, () => shared("http://127.0.0.1/model/45000"));
+  };
+  expect(await drain(world, { work: [15, work, { concurrency: 5 }] })).toMatchObject({ jobs: 15, acked: 15 });
+});
+
+test("hanging requests give their connections back although a later job of their queue waits for one", async () => {
+  const world = new BusyWorld("lasting");
+  const visit = async () => {
+    await world.call("page", 30);
+    world.call("ping", Infinity).catch(() => {});
+  };
+  world.addIn(1_000, "mails");
+  const { endOf } = await drain(world, {
+    visits: [6, visit, { timeout: "5s" }],
+    mails: [0, () => world.call("mail", 30)],
+  });
+  expect(endOf.mails).toBeWithin(30_000, 31_000);
+});
+
+test.each(["bounded", "lasting"])(
+  "jobs that only call the broker use all slots of a %s drain",
+  async (kind) => {
+    const world = new BusyWorld(kind);
+    const work = () => world.platform.sleep(100).then(() => world.callBroker());
+    const { ms } = await drain(world, { work: [500, work, { concurrency: 50 }] });
+    expect(ms).toBeLessThan(1_500);
+  },
+);
+
+test("no connection is kept for a job whose only further call goes to the broker", async () => {
+  const world = new BusyWorld("lasting");
+  const work = async () => {
+    await world.call("stream", 1_000);
+    await world.platform.sleep(900);
+    await world.callBroker();
+  };
+  const { ms } = await drain(world, { work: [200, work, { concurrency: 20 }] });
+  expect(ms).toBeLessThan(1.1 * 40_000);
+});
+
+test("a job's last request does not time out behind the slow calls of newer jobs", async () => {
+  const world = new BusyWorld("lasting");
+  const work = async () => {
+    await world.call("row", 20);
+    await world.call("model", 30_000);
+    await world.platform.sleep(400);
+    await world.call("post", 50, 10_000);
+  };
+  expect(await drain(world, { work: [60, work, { concurrency: 20 }] })).toMatchObject({
+    jobs: 60,
+    acked: 60,
+  });
+});
+
+test.each(["fetch", "job.fetch"])("`signal: null` removes the signal of a request in %s", async (name) => {
+  const world = new BusyWorld();
+  const request = new Request("http://127.0.0.1/mail/30", { signal: AbortSignal.abort() });
+  const work = (job) => (name === "fetch" ? world : job).fetch(request, { signal: null });
+  expect(await drain(world, { work: [1, work] })).toMatchObject({ jobs: 1, acked: 1 });
+});
