@@ -5,6 +5,7 @@
  */
 import { ADAPTERS } from "./adapters.ts";
 import { COMMANDS } from "./commands.ts";
+import { CONNECTIONS } from "./connections.ts";
 import { CORE } from "./core.ts";
 import { DIAGNOSIS } from "./diagnosis.ts";
 import { HTTP } from "./http.ts";
@@ -77,6 +78,7 @@ const simulatedOnSqlite = ADAPTERS.filter(({ name }) => SEEN_IN_WORLDS_ON_SQLITE
 
 export const MUTANTS: readonly Mutant[] = [
   ...CORE,
+  ...CONNECTIONS,
   ...SCHEDULES,
   ...ADAPTERS,
   ...NATS,

@@ -1,0 +1,66 @@
+/**
+ * Estimates how many connections one queue needs, and how many calls they can serve. Pure.
+ *
+ * @module
+ */
+import { TARGET_MS } from "../../prefetch.ts";
+import { callsWithClaim, waitsBeforeClaim } from "./rates.ts";
+import type { ConnectionUse } from "./use.ts";
+
+/** Times are uneven, so the time before a request is planned this many times over. */
+const LEAD_FACTOR = 3;
+/** Each call that is late with its request lets this many more start. Such a queue soon has all its slots. */
+const STARTS_PER_LATE_CALL = 8;
+
+/** Returns how many more calls may start if the queue has this many connections, including its open ones. */
+export function callsThatFit(use: ConnectionUse, connections: number, now: number): number {
+  const served = Math.floor(connections * callsPerConnection(use));
+  const coming = callsExpectedWithin(use, patienceMs(use), now);
+  // Late calls suggest that jobs spend their time elsewhere. Requests in line disprove that.
+  const forLate = use.inLine > 0 ? 0 : (use.expected.size - coming) * STARTS_PER_LATE_CALL;
+  return Math.max(0, served + forLate - use.open - use.inLine - coming);
+}
+
+/** Returns how many connections the queue has or is about to use. Other queues cannot plan with those. */
+export function connectionsTaken(use: ConnectionUse, now: number): number {
+  if (use.fetches === false) return use.open;
+  const calls = use.open + callsExpectedWithin(use, TARGET_MS, now) + callsWithClaim(use);
+  // Requests in line get one connection. If each got one, a fan-out would shut out other queues.
+  if (calls === 0 && use.inLine > 0) return 1;
+  return Math.max(use.open, Math.ceil(calls / callsPerConnection(use)));
+}
+
+/** True if the queue would start or claim a job on a free connection. */
+export function wantsConnection(use: ConnectionUse, now: number): boolean {
+  const { queue } = use;
+  if (use.fetches === false || !queue.takesJobs || queue.freeSlots === 0) return false;
+  // It has claimed jobs that wait to start.
+  if (queue.waiting.length > 0) return !queue.isFillingBatch(now);
+  if (queue.isClaiming) return false;
+  // Among several queues, it can claim a job without a connection. See `slotsToClaim`.
+  if (queue.worker.queues.length > 1 && !waitsBeforeClaim(use)) return false;
+  const isClaimDue = Math.min(queue.pollAt, queue.retryAt) <= now;
+  return isClaimDue || (queue.holdsNoLease && !queue.foundEmpty);
+}
+
+/** Returns how many calls keep one connection busy, while none waits much longer than `TARGET_MS` (250 ms). */
+function callsPerConnection({ hasEndedCall, requestMs, leadMs = 0 }: ConnectionUse): number {
+  // A quick first request says nothing of a job's later ones.
+  if (!hasEndedCall || requestMs === undefined) return 1;
+  return 1 + (LEAD_FACTOR * leadMs + TARGET_MS) / Math.max(1, requestMs);
+}
+
+/** Returns after how long a call is late with its request, and leaves its connection to the queue's next job. */
+function patienceMs({ perCall = 1, slowestMs = 0 }: ConnectionUse): number {
+  // The usual job makes no request, so it would keep the connection in vain.
+  if (Math.round(perCall) === 0) return TARGET_MS;
+  // A pause that is shorter than a request leaves no time for another job.
+  return Math.max(TARGET_MS, slowestMs);
+}
+
+/** Returns how many calls have been expected to make a request for less than this time. */
+function callsExpectedWithin({ expected }: ConnectionUse, ms: number, now: number): number {
+  let calls = 0;
+  for (const since of expected.values()) if (now < since + ms) calls += 1;
+  return calls;
+}

@@ -1,0 +1,81 @@
+/**
+ * Measures how one queue uses the connections. A call is one call of its handler, with a job or a batch.
+ *
+ * @module
+ */
+import { movingAverage } from "../../prefetch.ts";
+import type { QueueState } from "../../queue_state.ts";
+import type { HandlerCall } from "../../records.ts";
+import { AT_ONCE } from "../../times.ts";
+
+/** The weight of the newest request in the averages. It is low, because a job may mix quick and slow ones. */
+const WEIGHT = 0.1;
+/** A queue whose calls make fewer requests on average needs no connection to start them. */
+const FEW_REQUESTS = 0.05;
+
+export class ConnectionUse {
+  readonly queue: QueueState;
+  /** The number of its requests that have a connection, and of those that wait for one. */
+  open = 0;
+  inLine = 0;
+  /** The calls that are about to make a request, and since when. */
+  readonly expected: Map<HandlerCall, number> = new Map();
+  /** Whether its jobs make requests. Undefined until one has made a request or has ended. */
+  fetches: boolean | undefined;
+  /** When it last started a call or got a response. */
+  activeAt: number = AT_ONCE;
+  /** True once a call has ended in this drain. */
+  hasEndedCall = false;
+  /** Moving averages: the requests of a call, the time before a request, and the time of a request. */
+  perCall: number | undefined;
+  leadMs: number | undefined;
+  requestMs: number | undefined;
+  /** The time of its slowest recent request. */
+  slowestMs: number | undefined;
+  /** The requests of each call. Those to the broker need no connection, and do not count. */
+  readonly #requests = new WeakMap<HandlerCall, number>();
+
+  /** @param perJob The requests of a job in an earlier drain. */
+  constructor(queue: QueueState, perJob: number | undefined) {
+    this.queue = queue;
+    this.perCall = perJob;
+    this.fetches = perJob === undefined ? undefined : perJob > 0;
+  }
+
+  started(call: HandlerCall): void {
+    this.activeAt = call.startedAt;
+    if (this.fetches !== false) this.expected.set(call, call.startedAt);
+  }
+
+  requested(call: HandlerCall, now: number): void {
+    this.fetches = true;
+    this.#requests.set(call, this.#requestsOf(call) + 1);
+    this.#stopExpecting(call, now);
+  }
+
+  answered(call: HandlerCall, ms: number, now: number): void {
+    this.activeAt = now;
+    this.requestMs = movingAverage(this.requestMs, ms, WEIGHT);
+    this.slowestMs = Math.max(ms, movingAverage(this.slowestMs, ms, WEIGHT));
+    const makesAnother = this.perCall === undefined || this.#requestsOf(call) < Math.round(this.perCall);
+    if (makesAnother && !call.isOver) this.expected.set(call, now);
+  }
+
+  ended(call: HandlerCall, now: number): void {
+    this.hasEndedCall = true;
+    // An expected request that never came has taken no time.
+    if (this.#stopExpecting(call, now)) this.requestMs &&= movingAverage(this.requestMs, 0, WEIGHT);
+    this.perCall = movingAverage(this.perCall, this.#requestsOf(call));
+    this.fetches = this.perCall >= FEW_REQUESTS;
+  }
+
+  #requestsOf(call: HandlerCall): number {
+    return this.#requests.get(call) ?? 0;
+  }
+
+  #stopExpecting(call: HandlerCall, now: number): boolean {
+    const since = this.expected.get(call);
+    if (since !== undefined) this.leadMs = movingAverage(this.leadMs, now - since, WEIGHT);
+    return this.expected.delete(call);
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * One mutant for each rule by which queues share connections.
+ *
+ * @module
+ */
+import type { Mutant } from "./mutant.ts";
+
+/** By default, a mutant makes its rule's condition false. */
+type Row = readonly [rule: string, search: string, replace?: string];
+
+function mutantsOf(file: string, test: string, rows: readonly Row[]): Mutant[] {
+  return rows.map(([rule, search, replace = "false"]) => ({
+    name: `connections-${rule.replaceAll(" ", "-")}`,
+    loses: rule,
+    file: `src/loop/budget/${file}.ts`,
+    search,
+    replace,
+    tests: [`tests/core/loop/${test}.test.ts`],
+  }));
+}
+
+export const CONNECTIONS: readonly Mutant[] = [
+  ...mutantsOf("connections/sharing", "connection_rules", [
+    ["jobs without requests start", "own.fetches === false"],
+    ["rates wait before the claim", "if (waitsBeforeClaim(own)", "if (false"],
+    ["bounded drains claim all", 'kind === "bounded"'],
+    ["an only queue hoards no job", "pool.uses.size === 1"],
+    ["one more job is claimed", "now) + 1", "now)"],
+    ["coming requests count", " - aboutToBeUsed(pool, own, now)", ""],
+    ["no job waits twice", "reserved > share"],
+    ["a queue gets its share", "share > 0"],
+    ["an idle drain starts a job", "own.queue.worker.running === 0"],
+    ["an unknown queue starts a job", "own.fetches === undefined"],
+    ["an unknown rate waits", " && !waitsBeforeClaim(own)", ""],
+    ["the fewest start first", "theirs < taken"],
+    ["equals take turns", "index < all.indexOf(own)"],
+    ["a queue keeps its first", "connectionsTaken(own, now) === 0"],
+    ["slow jobs leave one", "queuesToSpare(pool, own, now).length > 0"],
+    ["quick jobs leave none", "own.slowestMs < SLOW_MS"],
+    ["none is kept for long", "now < other.activeAt + KEPT_MS", "true"],
+    ["none is kept without requests", "other.fetches !== false", "true"],
+    ["idle queues set no timer", "!wantsConnection(own, now)"],
+    ["the limit holds", "pool.free === 0"],
+    ["only the last is kept", "pool.free > 1"],
+    ["an only one is not kept", "pool.limit === 1"],
+    ["a first request is sent", "own.open === 0"],
+    ["rates get the last", "winsTie(other, own)"],
+    ["first requests get the last", "aboutToSend.length > 0"],
+    ["first jobs get the last", "without.some((other) => wantsConnection(other, now))"],
+    ["slow requests leave one", ".some(expectsMoreJobs)", ".some(() => false)"],
+    ["the fewest send first", "open < theirs"],
+    ["rates send first", "winsTie(own, earlier)"],
+  ]),
+  ...mutantsOf("connections/demand", "connection_rules", [
+    ["late calls let more start", " + forLate", ""],
+    ["a line stops those starts", "use.inLine > 0 ?", "false ?"],
+    ["rare requests take none ahead", "if (use.fetches === false)", "if (false)"],
+    ["a line takes one", "calls === 0"],
+    ["rates take theirs at the claim", " + callsWithClaim(use)", ""],
+    ["a full queue wants none", "queue.freeSlots === 0"],
+    ["a stopped queue wants none", "!queue.takesJobs"],
+    ["a filling batch wants none", "queue.isFillingBatch(now)"],
+    ["a claim in flight wants none", "queue.isClaiming"],
+    ["a plain claim wants none", "queue.worker.queues.length > 1"],
+    ["a due claim wants one", "isClaimDue || ", ""],
+    ["a backlog wants one", "queue.holdsNoLease"],
+    ["a first request proves nothing", "!hasEndedCall"],
+    ["quick calls share one", " + TARGET_MS) /", ") /"],
+    ["preparing calls share one", "LEAD_FACTOR * leadMs", "0"],
+    ["rare requests are soon late", "Math.round(perCall) === 0"],
+    ["a short pause is not late", "Math.max(TARGET_MS, slowestMs)", "TARGET_MS"],
+  ]),
+  ...mutantsOf("connections/rates", "connection_rules", [
+    ["two rates are equals", "other && waitsBeforeClaim(other)"],
+    ["a rate hides more jobs", " || waitsBeforeClaim(use)", ""],
+  ]),
+  ...mutantsOf("connections/use", "connection_rules", [
+    ["an unknown call goes on", "this.perCall === undefined"],
+    ["a further request is expected", "Math.round(this.perCall)", "0"],
+    ["a missing request is quick", "this.requestMs &&= ", ""],
+    ["the broker needs none", "this.perCall >= FEW_REQUESTS", "call.requests > 0"],
+  ]),
+  ...mutantsOf("connections", "connection_mixes", [
+    ["a job in line protects no request", "waiter.call === running"],
+    ["a running job protects requests", "this.#line.some((waiter) => waiter.call === running)", "true"],
+    ["only a shortage aborts", "if (this.free > 0) return;", ""],
+  ]),
+  ...mutantsOf("connections", "connections", [["a timeout frees them", "madeAt <= clock.givenUp.at"]]),
+];
