@@ -244,6 +244,8 @@ type Batching =
 /** The options of one queue's handler, checked and with defaults. */
 export interface ResolvedOptions {
   readonly concurrency: number;
+  /** @internal The handler's own `concurrency`, if several drains divide it. */
+  readonly totalConcurrency?: number;
   readonly prefetch: number | "auto";
   /** The most jobs per slot that `prefetch: "auto"` asks for. Undefined for the rule's own ceiling. */
   readonly autoCeiling: number | undefined;

@@ -97,7 +97,7 @@ type FetchVerb = "untilFetchFits" | "takeFetch" | "countRedirect" | "hitLimit" |
 export interface BudgetView extends View<DrainBudget, BudgetFact | BudgetVerb | keyof Budget<QueueState>> {
   readonly time: View<TimeBudget, "beginOpening">;
   readonly requests: View<RequestBudget, "has" | "keptForLeases" | ReserveVerb | FetchVerb>;
-  readonly connections: View<Connections, "run">;
+  readonly connections: View<Connections, "run" | "onAborted">;
   readonly waiting: View<Waiting, "waitsForDelay" | "countPoll">;
   readonly costsOf: (queue: QueueView) => View<JobCosts>;
 }

@@ -9,6 +9,7 @@ import type { CancelTimer } from "../../platform.ts";
 import { MINUTE_MS } from "../history/entries.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
+import { warnOfAborts } from "./connection_warnings.ts";
 import type { IdleQueues } from "./idle_queues.ts";
 import { fromNote } from "./last_drain.ts";
 
@@ -18,11 +19,14 @@ const LEAST_LEAD = 10;
 
 /** Samples the open queues until the returned function is called. Records each at most once a minute. */
 export function watchConnectionWaits(
-  { broker, platform, queues, history }: WorkerLoopDeps,
+  deps: WorkerLoopDeps,
   loop: WorkerLoop,
   idle: IdleQueues,
 ): CancelTimer | undefined {
-  if (!history || platform.requestMeter === undefined) return undefined;
+  const { broker, platform, queues, history } = deps;
+  if (platform.requestMeter === undefined) return undefined;
+  warnOfAborts(deps, loop);
+  if (!history) return undefined;
   const record = ({ name, options }: QueueView, connectionWaitAt: number): void => {
     const recorder = loop.recorders.find(({ queueName }) => queueName === name);
     if (recorder !== undefined) return recorder.countConnectionWait();

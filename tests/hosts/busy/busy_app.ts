@@ -86,7 +86,7 @@ export async function runBusyApp(setup: Setup, scale: number) {
   const queues = [...expected.map(([queue]) => queue), "occurrences"];
   const busyCallsOf = (queue: string) => callsOf(queue).slice(queue === "mails" ? MAILS_AT_ONCE : 0);
   return {
-    failures: [...errors, ...(await app.failures())],
+    failures: [...errors, ...(await app.failures()), ...app.advice()],
     repeatedEffects: repeated(),
     missingEffects: expected.map(missingOf).reduce((sum, count) => sum + count),
     missedOccurrences: missedOccurrences(callsOf("occurrences"), busyFrom, busyUntil, 10_000 * scale),

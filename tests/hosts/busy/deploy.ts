@@ -129,6 +129,8 @@ export async function deploy(file: string, setup: Setup, settings: object) {
         if (refused > 0 || error !== null) failures.push(`${kind}: ${error ?? "a request was refused"}`);
       return [...failures, ...(output().match(/(?<=FAILURE ).*/g) ?? [])];
     },
+    /** Lists the warnings of requests that a lack of connections has ended. */
+    advice: (): string[] => output().match(/A request (waited|outlived).*/g) ?? [],
     async [Symbol.asyncDispose]() {
       if (process.env.VERBOSE) console.log(output());
       await started.disposeAsync();

@@ -66,7 +66,7 @@ export function withSlotsOf(
   const queues = definition.queues.map(({ handler, options }) => {
     const count = objects.get(handler.queue.name) ?? 1;
     const concurrency = index < count ? Math.ceil((options.concurrency - index) / count) : 0;
-    return { handler, options: { ...options, concurrency } };
+    return { handler, options: { ...options, concurrency, totalConcurrency: options.concurrency } };
   });
   return { ...definition, queues };
 }

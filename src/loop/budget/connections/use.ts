@@ -32,8 +32,10 @@ export class ConnectionUse {
   requestMs: number | undefined;
   /** The time of its slowest recent request. */
   slowestMs: number | undefined;
+  /** The most requests that one call has had in flight. */
+  parallel = 0;
   /** The requests of each call. Those to the broker need no connection, and do not count. */
-  readonly #requests = new WeakMap<HandlerCall, number>();
+  readonly #requests = new WeakMap<HandlerCall, { made: number; inFlight: number }>();
 
   /** @param perJob The requests of a job in an earlier drain. */
   constructor(queue: QueueState, perJob: number | undefined) {
@@ -49,8 +51,16 @@ export class ConnectionUse {
 
   requested(call: HandlerCall, now: number): void {
     this.fetches = true;
-    this.#requests.set(call, this.#requestsOf(call) + 1);
+    const { made = 0, inFlight = 0 } = this.#requests.get(call) ?? {};
+    this.#requests.set(call, { made: made + 1, inFlight: inFlight + 1 });
+    this.parallel = Math.max(this.parallel, inFlight + 1);
     this.#stopExpecting(call, now);
+  }
+
+  /** Call when a request is over, even if it never got a connection. */
+  settled(call: HandlerCall): void {
+    const requests = this.#requests.get(call);
+    if (requests) requests.inFlight -= 1;
   }
 
   answered(call: HandlerCall, ms: number, now: number): void {
@@ -70,7 +80,7 @@ export class ConnectionUse {
   }
 
   #requestsOf(call: HandlerCall): number {
-    return this.#requests.get(call) ?? 0;
+    return this.#requests.get(call)?.made ?? 0;
   }
 
   #stopExpecting(call: HandlerCall, now: number): boolean {
