@@ -195,3 +195,24 @@ test.each(["fetch", "job.fetch"])("`signal: null` removes the signal of a reques
   const work = (job) => (name === "fetch" ? world : job).fetch(request, { signal: null });
   expect(await drain(world, { work: [1, work] })).toMatchObject({ jobs: 1, acked: 1 });
 });
+
+test("a request outlives its job while other queues find free connections", async () => {
+  const world = new BusyWorld("lasting");
+  let upload = null;
+  await drain(world, {
+    uploads: [
+      1,
+      () => {
+        upload = world.call("upload", 40_000).catch((error) => error);
+      },
+    ],
+    pages: [50, () => world.call("page", 1_000)],
+  });
+  expect(await upload).toBeInstanceOf(Response);
+});
+
+test("a job's long requests are not aborted while more of its own wait", async () => {
+  const world = new BusyWorld("lasting");
+  const work = () => times(6, () => world.call("model", 45_000));
+  expect(await drain(world, { work: [1, work] })).toMatchObject({ jobs: 1, acked: 1 });
+});

@@ -15,12 +15,12 @@ function mutantsOf(file: string, test: string, rows: readonly Row[]): Mutant[] {
     file: `src/loop/budget/${file}.ts`,
     search,
     replace,
-    tests: [`tests/core/loop/${test}.test.ts`],
+    tests: [`tests/core/${test}.test.ts`],
   }));
 }
 
 export const CONNECTIONS: readonly Mutant[] = [
-  ...mutantsOf("connections/sharing", "connection_rules", [
+  ...mutantsOf("connections/sharing", "loop/connection_rules", [
     ["jobs without requests start", "own.fetches === false"],
     ["rates wait before the claim", "if (waitsBeforeClaim(own)", "if (false"],
     ["bounded drains claim all", 'kind === "bounded"'],
@@ -51,7 +51,7 @@ export const CONNECTIONS: readonly Mutant[] = [
     ["the fewest send first", "open < theirs"],
     ["rates send first", "winsTie(own, earlier)"],
   ]),
-  ...mutantsOf("connections/demand", "connection_rules", [
+  ...mutantsOf("connections/demand", "loop/connection_rules", [
     ["late calls let more start", " + forLate", ""],
     ["a line stops those starts", "use.inLine > 0 ?", "false ?"],
     ["rare requests take none ahead", "if (use.fetches === false)", "if (false)"],
@@ -70,20 +70,29 @@ export const CONNECTIONS: readonly Mutant[] = [
     ["rare requests are soon late", "Math.round(perCall) === 0"],
     ["a short pause is not late", "Math.max(TARGET_MS, slowestMs)", "TARGET_MS"],
   ]),
-  ...mutantsOf("connections/rates", "connection_rules", [
+  ...mutantsOf("connections/rates", "loop/connection_rules", [
     ["two rates are equals", "other && waitsBeforeClaim(other)"],
     ["a rate hides more jobs", " || waitsBeforeClaim(use)", ""],
   ]),
-  ...mutantsOf("connections/use", "connection_rules", [
+  ...mutantsOf("connections/use", "loop/connection_rules", [
     ["an unknown call goes on", "this.perCall === undefined"],
     ["a further request is expected", "Math.round(this.perCall)", "0"],
     ["a missing request is quick", "this.requestMs &&= ", ""],
     ["the broker needs none", "this.perCall >= FEW_REQUESTS", "call.requests > 0"],
   ]),
-  ...mutantsOf("connections", "connection_mixes", [
+  ...mutantsOf("connections", "loop/connection_mixes", [
     ["a job in line protects no request", "waiter.call === running"],
     ["a running job protects requests", "this.#line.some((waiter) => waiter.call === running)", "true"],
+    ["a job keeps its own requests", "!call.isOver"],
+    ["an ended job gets some time", "madeAt + LEFT_BEHIND_MS", "madeAt"],
     ["only a shortage aborts", "if (this.free > 0) return;", ""],
   ]),
-  ...mutantsOf("connections", "connections", [["a timeout frees them", "madeAt <= clock.givenUp.at"]]),
+  ...mutantsOf("connections", "loop/connections", [
+    ["a timeout frees them", "madeAt <= clock.givenUp.at"],
+    ["a start ends a turn", "this.uses.delete(queue.name);", ""],
+  ]),
+  ...mutantsOf("connections", "worker/connection_warnings", [
+    ["no advice without a wait", "waitedMs > 0", "true"],
+    ["no advice after our own abort", "!isByEddy", "true"],
+  ]),
 ];
