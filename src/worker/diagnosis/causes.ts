@@ -3,12 +3,14 @@
  *
  * @module
  */
+
 import type { QueueRules, QueueSizes } from "../../broker.ts";
 import type { WorkerDefinition } from "../../define/worker.ts";
 import type { DrainEnd } from "../../job/running/job_budget.ts";
 import { counted } from "../../util/counted.ts";
 import { exactDuration, timeSpan } from "../../util/duration_text.ts";
 import { type LastDrain, NOTE_EVERY_MS } from "../drain/last_drain.ts";
+import { objectsOption } from "../drain/objects_option.ts";
 import { lastDrainWords } from "../drain/report_words.ts";
 import { LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";
 
@@ -154,19 +156,15 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
   return ["behind", "The workers are busy", `Add workers, or raise the handler's concurrency${limits}`];
 }
 
-function objectsLine(name: string, count: number | string): string {
-  return `objects: { ${/^[a-z_]\w*$/i.test(name) ? name : `"${name}"`}: ${count} }`;
-}
-
 /** More slots alone would bring no connections, and more objects alone no slots. */
 function doublingFix(name: string, concurrency: number, objects: number, limits = ""): string {
-  const example = `\`concurrency: ${2 * concurrency}\` and \`${objectsLine(name, 2 * objects)}\``;
+  const example = `\`concurrency: ${2 * concurrency}\` and \`${objectsOption(name, 2 * objects)}\``;
   return `Raise the handler's concurrency${limits}, together with objects in createJobs. For example, use ${example}`;
 }
 
 function connectionFix({ name, concurrency, runsIn, objects = 0 }: QueueFacts): string {
   if (objects > 0 && objects === concurrency) return doublingFix(name, concurrency, objects);
-  const line = objectsLine(
+  const line = objectsOption(
     name,
     concurrency ? neededObjects(concurrency, objects) : "<a fifth of its concurrency>",
   );

@@ -7,6 +7,7 @@ import type { AbortedRequest } from "../../loop/budget/connections.ts";
 import { ignoreRejection } from "../../util/async.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
+import { objectsOption } from "./objects_option.ts";
 
 const LEFT_BEHIND =
   "A request outlived its job and had no response after 30 s. Eddy aborted it, because all connections were " +
@@ -33,11 +34,11 @@ function afterWait(
   limit: number,
 ): string {
   const slotsPerObject = Math.max(1, Math.floor(limit / parallel));
-  const key = /^[a-z_]\w*$/i.test(queue) ? queue : `"${queue}"`;
+  const option = objectsOption(queue, Math.ceil(slots / slotsPerObject));
   const message =
     `A request waited ${Math.ceil(waitedMs)} ms for a connection, and its caller then aborted it. ` +
     "A client's own timeout includes that wait, so the service may be healthy. " +
-    `With EDDY_DRAINS bound, pass \`objects: { ${key}: ${Math.ceil(slots / slotsPerObject)} }\` to createJobs`;
+    `With EDDY_DRAINS bound, pass \`${option}\` to createJobs`;
   if (parallel <= limit) return message;
   const why = `A job made ${parallel} requests at once, and an object has ${limit} connections`;
   return `${message}. ${why}. If that is not enough, send fewer at once or raise the client's timeout`;
