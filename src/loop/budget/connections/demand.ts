@@ -4,7 +4,7 @@
  * @module
  */
 import { TARGET_MS } from "../../prefetch.ts";
-import { callsWithClaim, waitsBeforeClaim } from "./rates.ts";
+import { ratedCallsClaimed, waitsBeforeClaim } from "./rates.ts";
 import type { ConnectionUse } from "./use.ts";
 
 /** Times are uneven, so the time before a request is planned this many times over. */
@@ -15,7 +15,7 @@ const STARTS_PER_LATE_CALL = 8;
 /** Returns how many more calls may start if the queue has this many connections, including its open ones. */
 export function callsThatFit(use: ConnectionUse, connections: number, now: number): number {
   const served = Math.floor(connections * callsPerConnection(use));
-  const coming = callsExpectedWithin(use, patienceMs(use), now);
+  const coming = callsExpectedForUnder(use, patienceMs(use), now);
   // Late calls suggest that jobs spend their time elsewhere. Requests in line disprove that.
   const forLate = use.inLine > 0 ? 0 : (use.expected.size - coming) * STARTS_PER_LATE_CALL;
   return Math.max(0, served + forLate - use.open - use.inLine - coming);
@@ -24,7 +24,7 @@ export function callsThatFit(use: ConnectionUse, connections: number, now: numbe
 /** Returns how many connections the queue has or is about to use. Other queues cannot plan with those. */
 export function connectionsTaken(use: ConnectionUse, now: number): number {
   if (use.fetches === false) return use.open;
-  const calls = use.open + callsExpectedWithin(use, TARGET_MS, now) + callsWithClaim(use);
+  const calls = use.open + callsExpectedForUnder(use, TARGET_MS, now) + ratedCallsClaimed(use);
   // Requests in line get one connection. If each got one, a fan-out would shut out other queues.
   if (calls === 0 && use.inLine > 0) return 1;
   return Math.max(use.open, Math.ceil(calls / callsPerConnection(use)));
@@ -59,7 +59,7 @@ function patienceMs({ perCall = 1, slowestMs = 0 }: ConnectionUse): number {
 }
 
 /** Returns how many calls have been expected to make a request for less than this time. */
-function callsExpectedWithin({ expected }: ConnectionUse, ms: number, now: number): number {
+function callsExpectedForUnder({ expected }: ConnectionUse, ms: number, now: number): number {
   let calls = 0;
   for (const since of expected.values()) if (now < since + ms) calls += 1;
   return calls;

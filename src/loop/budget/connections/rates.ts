@@ -9,13 +9,13 @@
 import { hasRate } from "../../../port/rules.ts";
 import type { ConnectionUse } from "./use.ts";
 
-/** True if its jobs wait for a connection at the broker. Those of other queues are claimed first. */
+/** True if its jobs stay unclaimed until a connection is free. Without a rate, jobs wait after their claim. */
 export function waitsBeforeClaim({ queue }: ConnectionUse): boolean {
   return hasRate(queue.options.settings.rules);
 }
 
 /** Returns how many unstarted calls got a connection with their claim. A claim in flight counts as one. */
-export function callsWithClaim(use: ConnectionUse): number {
+export function ratedCallsClaimed(use: ConnectionUse): number {
   if (!waitsBeforeClaim(use)) return 0;
   const { freeSlots, waiting, isClaiming } = use.queue;
   return Math.min(freeSlots, waiting.length + (isClaiming ? 1 : 0));

@@ -38,7 +38,7 @@ export function callsToStart(pool: ConnectionPool, own: ConnectionUse, now: numb
 
 /** Returns the most slots that a claim should fill. */
 export function slotsToClaim(pool: ConnectionPool, own: ConnectionUse, kind: DrainKind, now: number): number {
-  // Jobs that must not wait here are only claimed if they can start, unless no other queue could delay them.
+  // While other queues use connections, a queue with a rate claims only the jobs that can start.
   if (waitsBeforeClaim(own) && others(pool, own).some((other) => connectionsTaken(other, now) > 0))
     return callsToStart(pool, own, now);
   // A bounded drain has too few requests for small claims.
@@ -75,7 +75,7 @@ function leftToOthers(pool: ConnectionPool, own: ConnectionUse, now: number): nu
   if (ahead.length > 0) return ahead.length;
   // A queue does not give up its first connection for a job that may never come.
   if (connectionsTaken(own, now) === 0) return 0;
-  return queuesToSpare(pool, own, now).length > 0 ? 1 : 0;
+  return queuesBetweenJobs(pool, own, now).length > 0 ? 1 : 0;
 }
 
 /** Returns the queues that want a connection and have fewer, or as many and started a job longer ago. */
@@ -92,7 +92,7 @@ function queuesAhead({ uses }: ConnectionPool, own: ConnectionUse, now: number):
  * Returns the queues that are between two jobs, if this one's requests may be slow. It leaves them the last
  * connection, or each of their jobs would wait for a slow request.
  */
-function queuesToSpare(pool: ConnectionPool, own: ConnectionUse, now: number): ConnectionUse[] {
+function queuesBetweenJobs(pool: ConnectionPool, own: ConnectionUse, now: number): ConnectionUse[] {
   if (own.slowestMs !== undefined && own.slowestMs < SLOW_MS) return [];
   return others(pool, own).filter(
     (other) =>
@@ -121,7 +121,7 @@ export function mayConnect(pool: ConnectionPool, own: ConnectionUse | undefined,
   // Another queue's first connection goes before a further one of this queue.
   if (aboutToSend.length > 0 || without.some((other) => wantsConnection(other, now))) return false;
   // A running job waits for a queue that is between two jobs only if the next one is likely.
-  return !queuesToSpare(pool, own, now).some(expectsMoreJobs);
+  return !queuesBetweenJobs(pool, own, now).some(expectsMoreJobs);
 }
 
 /** True if a request of this queue goes before an earlier one in the line. */
