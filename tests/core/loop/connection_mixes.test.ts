@@ -216,3 +216,50 @@ test("a job's long requests are not aborted while more of its own wait", async (
   const work = () => times(6, () => world.call("model", 45_000));
   expect(await drain(world, { work: [1, work] })).toMatchObject({ jobs: 1, acked: 1 });
 });
+
+test("a shared limiter's long requests are not aborted while their jobs wait to report progress", async () => {
+  const world = new BusyWorld("lasting");
+  let shared = null;
+  const work = (job) => {
+    shared ??= job.fetch;
+    const progress = world.platform.sleep(5_000).then(() => world.call("progress", 50));
+    return Promise.all([
+      world.platform.sleep(1_000).then(() => shared("http://127.0.0.1/model/45000")),
+      progress,
+    ]);
+  };
+  expect(await drain(world, { work: [15, work, { concurrency: 5 }] })).toMatchObject({ jobs: 15, acked: 15 });
+});
+
+test("hanging requests give their connections back although an older job waits for one", async () => {
+  const world = new BusyWorld("lasting");
+  let started = 0;
+  const visit = async () => {
+    if (++started === 1) return await world.platform.sleep(5_000).then(() => world.call("page", 30));
+    await world.platform.sleep(100);
+    world.call("ping", Infinity).catch(() => {});
+  };
+  const { endOf } = await drain(world, { visits: [6, visit, { concurrency: 6 }] });
+  expect(endOf.visits).toBeWithin(120_000, 121_000);
+});
+
+test("healthy requests that jobs leave behind are not aborted for their time in line", async () => {
+  const world = new BusyWorld("lasting");
+  const errors = [];
+  const work = () => {
+    times(3, () => world.call("ping", 12_000).catch((error) => errors.push(error)));
+    return world.call("page", 50);
+  };
+  await drain(world, { work: [20, work, { concurrency: 10 }] });
+  expect(errors).toEqual([]);
+});
+
+test("jobs that poll get all their slots before the first one ends", async () => {
+  const world = new BusyWorld("lasting");
+  const work = async () => {
+    for (let poll = 0; poll < 100; poll++)
+      await world.call("status", 10).then(() => world.platform.sleep(200));
+  };
+  const { ms } = await drain(world, { work: [50, work, { concurrency: 50 }] });
+  expect(ms).toBeLessThan(1.1 * 21_000);
+});

@@ -45,7 +45,7 @@ function poolOf(own, others, limit = 5) {
 }
 
 const rate = { jobs: 2, perMs: 1_000 };
-const QUICK = { hasEndedCall: true, requestMs: 50, slowestMs: 50 };
+const QUICK = { isMeasured: true, requestMs: 50, slowestMs: 50 };
 const BETWEEN_JOBS = { activeAt: NOW - 1_999 };
 
 test.each([
@@ -53,7 +53,7 @@ test.each([
   ["fewer by those that send, wait or are about to send", { open: 1, inLine: 1, expectedFor: [249] }, 2],
   ["none if too many do", { open: 5, inLine: 3 }, 0],
   ["more if requests are quick", QUICK, 30],
-  ["but only once a call has ended", { ...QUICK, hasEndedCall: false }, 5],
+  ["but only once the queue is measured", { ...QUICK, isMeasured: false }, 5],
   ["more if jobs prepare their requests", { ...QUICK, leadMs: 50 }, 45],
   ["eight more for a late call", { expectedFor: [250] }, 13],
   ["but not while a request is in line", { expectedFor: [250], inLine: 1 }, 4],

@@ -59,6 +59,10 @@ test("each queue gets its own line", async () => {
 
 test.each([
   ["waits and succeeds", late(6, 60_000)],
+  [
+    "hangs after a very short wait",
+    (world) => times(6, (_, index) => world.call("model", index < 5 ? 5 : Infinity, 5_000)),
+  ],
   ["times out without a wait", late(1, 2_000)],
   [
     "is aborted by its job's timeout",

@@ -64,7 +64,7 @@ export const CONNECTIONS: readonly Mutant[] = [
     ["a plain claim wants none", "queue.worker.queues.length > 1"],
     ["a due claim wants one", "isClaimDue || ", ""],
     ["a backlog wants one", "queue.holdsNoLease"],
-    ["a first request proves nothing", "!hasEndedCall"],
+    ["a first request proves nothing", "!isMeasured"],
     ["quick calls share one", " + TARGET_MS) /", ") /"],
     ["preparing calls share one", "LEAD_FACTOR * leadMs", "0"],
     ["rare requests are soon late", "Math.round(perCall) === 0"],
@@ -80,19 +80,24 @@ export const CONNECTIONS: readonly Mutant[] = [
     ["a missing request is quick", "this.requestMs &&= ", ""],
     ["the broker needs none", "this.perCall >= FEW_REQUESTS", "call.requests > 0"],
   ]),
+  ...mutantsOf("connections/use", "loop/connection_mixes", [
+    ["polling proves enough", "made - inFlight >= SEVERAL_RESPONSES"],
+  ]),
   ...mutantsOf("connections", "loop/connection_mixes", [
-    ["a job in line protects no request", "waiter.call === running"],
-    ["a running job protects requests", "this.#line.some((waiter) => waiter.call === running)", "true"],
+    ["a job in line protects no request", "waiter.call === one"],
+    ["a running job protects requests", "this.#line.some((waiter) => waiter.call === one)", "true"],
     ["a job keeps its own requests", "!call.isOver"],
     ["an ended job gets some time", "madeAt + LEFT_BEHIND_MS", "madeAt"],
+    ["an older job may share a request", "startedAt < madeAt"],
+    ["time in line is no hanging", "return connectedAt +", "return madeAt +"],
     ["only a shortage aborts", "if (this.free > 0) return;", ""],
   ]),
   ...mutantsOf("connections", "loop/connections", [
-    ["a timeout frees them", "madeAt <= clock.givenUp.at"],
+    ["a timeout frees them", "times.madeAt <= clock.givenUp.at"],
     ["a start ends a turn", "this.uses.delete(queue.name);", ""],
   ]),
   ...mutantsOf("connections", "worker/connection_warnings", [
-    ["no advice without a wait", "waitedMs > 0", "true"],
+    ["no advice without a wait", "waitedMs > (now - madeAt) / 10", "true"],
     ["no advice after our own abort", "!isByEddy", "true"],
   ]),
 ];

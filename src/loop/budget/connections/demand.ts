@@ -44,9 +44,9 @@ export function wantsConnection(use: ConnectionUse, now: number): boolean {
 }
 
 /** Returns how many calls keep one connection busy, while none waits much longer than `TARGET_MS` (250 ms). */
-function callsPerConnection({ hasEndedCall, requestMs, leadMs = 0 }: ConnectionUse): number {
+function callsPerConnection({ isMeasured, requestMs, leadMs = 0 }: ConnectionUse): number {
   // A quick first request says nothing of a job's later ones.
-  if (!hasEndedCall || requestMs === undefined) return 1;
+  if (!isMeasured || requestMs === undefined) return 1;
   return 1 + (LEAD_FACTOR * leadMs + TARGET_MS) / Math.max(1, requestMs);
 }
 

@@ -12,6 +12,8 @@ import { AT_ONCE } from "../../times.ts";
 const WEIGHT = 0.1;
 /** A queue whose calls make fewer requests on average needs no connection to start them. */
 const FEW_REQUESTS = 0.05;
+/** A call that goes on after this many responses is polling or paging, so its next ones will be alike. */
+const SEVERAL_RESPONSES = 4;
 
 export class ConnectionUse {
   readonly queue: QueueState;
@@ -24,8 +26,8 @@ export class ConnectionUse {
   fetches: boolean | undefined;
   /** When it last started a call or got a response. */
   activeAt: number = AT_ONCE;
-  /** True once a call has ended in this drain. */
-  hasEndedCall = false;
+  /** True once a call of this drain has ended, or has had several responses and asks for more. */
+  isMeasured = false;
   /** Moving averages: the requests of a call, the time before a request, and the time of a request. */
   perCall: number | undefined;
   leadMs: number | undefined;
@@ -53,6 +55,7 @@ export class ConnectionUse {
     this.fetches = true;
     const { made = 0, inFlight = 0 } = this.#requests.get(call) ?? {};
     this.#requests.set(call, { made: made + 1, inFlight: inFlight + 1 });
+    this.isMeasured ||= made - inFlight >= SEVERAL_RESPONSES;
     this.parallel = Math.max(this.parallel, inFlight + 1);
     this.#stopExpecting(call, now);
   }
@@ -72,7 +75,7 @@ export class ConnectionUse {
   }
 
   ended(call: HandlerCall, now: number): void {
-    this.hasEndedCall = true;
+    this.isMeasured = true;
     // An expected request that never came has taken no time.
     if (this.#stopExpecting(call, now)) this.requestMs &&= movingAverage(this.requestMs, 0, WEIGHT);
     this.perCall = movingAverage(this.perCall, this.#requestsOf(call));
