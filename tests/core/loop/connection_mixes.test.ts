@@ -247,7 +247,7 @@ test("healthy requests that jobs leave behind are not aborted for their time in 
   const world = new BusyWorld("lasting");
   const errors = [];
   const work = () => {
-    times(3, () => world.call("ping", 12_000).catch((error) => errors.push(error)));
+    void times(3, () => world.call("ping", 12_000).catch((error) => errors.push(error)));
     return world.call("page", 50);
   };
   await drain(world, { work: [20, work, { concurrency: 10 }] });
@@ -262,4 +262,14 @@ test("jobs that poll get all their slots before the first one ends", async () =>
   };
   const { ms } = await drain(world, { work: [50, work, { concurrency: 50 }] });
   expect(ms).toBeLessThan(1.1 * 21_000);
+});
+
+test("the requests that a queue's last job leaves behind get some time, although they take all connections", async () => {
+  const world = new BusyWorld("lasting");
+  let uploads = null;
+  const upload = () => {
+    uploads = times(5, () => world.call("upload", 20_000).catch((error) => error));
+  };
+  await drain(world, { uploads: [1, upload], reports: [1, () => world.platform.sleep(60_000)] });
+  expect(await uploads).toEqual(Array(5).fill(expect.any(Response)));
 });
