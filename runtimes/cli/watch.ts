@@ -17,6 +17,9 @@ const SOURCE = /\.[cm]?[jt]sx?$|(^|[\\/])(package|[jt]sconfig.*|deno)\.jsonc?$/;
 
 /** Editors and formatters write several times for one save. The restart waits for so many milliseconds. */
 const QUIET_MS = 100;
+
+/** Deno's events include reads, which chokidar takes for changes. Bun 1.3 loses a file that an editor replaces. */
+const MUST_POLL: boolean = "Deno" in globalThis || /^1\.3\./.test(process.versions.bun ?? "");
 const POLL_MS = 300;
 
 /**
@@ -80,8 +83,7 @@ function watchSources(folders: readonly string[], files: readonly string[]): FSW
   return watch([...named], {
     ignoreInitial: true,
     ignorePermissionErrors: true,
-    // Deno's events include reads, which chokidar takes for changes, and which can hide a write.
-    usePolling: "Deno" in globalThis,
+    usePolling: MUST_POLL,
     interval: POLL_MS,
     ignored(path, stats) {
       if (named.has(resolve(path))) return false;
