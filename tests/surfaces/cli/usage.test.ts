@@ -265,7 +265,7 @@ describe("invalid usage exits with 2, says what is wrong and points to --help", 
     }
     const flag = await eddy(["--broker", "hush", "stats"]);
     expect([flag.code, flag.out]).toEqual([2, ""]);
-    expect(flag.err).toStartWith('Expected a command before "--broker". Use one of init, worker');
+    expect(flag.err).toStartWith('Expected a command before "--broker". Use one of init, serve, worker');
     expect(flag.err).not.toContain("hush");
   });
 
