@@ -46,10 +46,12 @@ export async function serveHttp(address: Address, fetch: FetchHandler): Promise<
     url: `http://${shownAddress(address.host, port)}`,
     async stop(waitMs) {
       const closed = once(server, "close");
-      // The HTTP server's own close() cuts responses that are still being written.
-      TcpServer.prototype.close.call(server);
+      // Node's HTTP server cuts responses that are still being written when it closes. Its base class does not.
+      if ("Bun" in globalThis || "Deno" in globalThis) server.close();
+      else TcpServer.prototype.close.call(server);
       await inFlight.finish(waitMs);
-      server.close().closeAllConnections();
+      server.closeAllConnections();
+      server.close();
       await closed;
     },
   };
