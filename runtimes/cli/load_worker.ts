@@ -76,7 +76,8 @@ export async function loadWorker(
 }
 
 /**
- * Imports the given file, else the first of {@linkcode WORKER_FILES}, else, in Eddy's own checkout, its example.
+ * Imports the given file, else the first of {@linkcode WORKER_FILES}.
+ * In Eddy's own checkout, the example is the last choice.
  *
  * @param namedBy the argument or flag that messages name.
  * @throws {UsageError} when there is no such file.

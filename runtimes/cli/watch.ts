@@ -18,7 +18,7 @@ const SOURCE = /\.[cm]?[jt]sx?$|(^|[\\/])(package|[jt]sconfig.*|deno)\.jsonc?$/;
 /** Editors and formatters write several times for one save. The restart waits for so many milliseconds. */
 const QUIET_MS = 100;
 
-/** Deno's events include reads, which chokidar takes for changes. Bun 1.3 loses a file that an editor replaces. */
+/** Deno reports reads as changes, and Bun 1.3 stops watching a file that an editor replaces. */
 const MUST_POLL: boolean = "Deno" in globalThis || /^1\.3\./.test(process.versions.bun ?? "");
 const POLL_MS = 300;
 

@@ -118,7 +118,10 @@ function brokerOf(jobs: Jobs, { env }: Context): string | undefined {
   return describeBroker(brokerSpec(broker, env));
 }
 
-/** Returns a request as on Workers. Bun and Deno drop the headers after the response, and Node's is a stand-in. */
+/**
+ * Returns a standard `Request`, as on Workers. Bun and Deno drop the original's headers after the response.
+ * On Node, the original only imitates a `Request`.
+ */
 function copyOf({ url, method, headers, body, signal }: Request): Request {
   const content = method === "GET" || method === "HEAD" ? null : body;
   return new Request(url, { method, headers, body: content, signal, duplex: "half" } as RequestInit);

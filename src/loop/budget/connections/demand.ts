@@ -50,7 +50,7 @@ function callsPerConnection({ isMeasured, requestMs, leadMs = 0 }: ConnectionUse
   return 1 + (LEAD_FACTOR * leadMs + TARGET_MS) / Math.max(1, requestMs);
 }
 
-/** Returns after how long a call is late with its request, and leaves its connection to the queue's next job. */
+/** Returns how long a connection is kept for a call's next request. After that, the call is late. */
 function patienceMs({ perCall = 1, slowestMs = 0 }: ConnectionUse): number {
   // The usual job makes no request, so it would keep the connection in vain.
   if (Math.round(perCall) === 0) return TARGET_MS;
