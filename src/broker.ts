@@ -507,6 +507,8 @@ export interface QueueOverview extends Overdue {
   readonly lastEndAt?: number | undefined;
   /** The text of the last `noteDrain`. */
   readonly drainNote?: string | undefined;
+  /** @internal Set while jobs wait for room. Names what is full and the cure, each without a full stop. */
+  readonly full?: { readonly message: string; readonly fix: string } | undefined;
 }
 
 /** A `held` job is running, and a `dead` one has failed. `done` jobs exist only with `keepDone`. */

@@ -18,6 +18,7 @@ import { LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts
 export const FAULTS = ["options-refused", "worker-stopped", "drain-failed"] as const;
 export const CAUSES = [
   ...FAULTS,
+  "full",
   "paused",
   "no-handler",
   "not-drained",
@@ -81,6 +82,7 @@ export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undef
   const hasHandler = facts.concurrency !== 0;
   const fault = hasHandler ? faultOf(facts, undrainedMs, now) : undefined;
   if (fault !== undefined || sizes === null) return fault;
+  if (facts.full) return { cause: "full", ...facts.full };
   const lateMs = sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt);
   if (lateMs < LATE_MS && undrainedMs === undefined) return undefined;
   const isUnserved = lastAt === undefined ? sizes.held === 0 && !sizes.paused : undrainedMs !== undefined;

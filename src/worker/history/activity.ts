@@ -8,6 +8,7 @@ import {
   type BrokerQueue,
   type Overdue,
   offers,
+  type QueueOverview,
   type QueueSizes,
   supports,
 } from "../../broker.ts";
@@ -38,6 +39,8 @@ export interface QueueReading extends Overdue {
   /** The same for the last time that its jobs kept waiting for connections. */
   readonly connectionWaitAt?: number | undefined;
   readonly drainNote?: string | undefined;
+  /** @internal */
+  readonly full?: QueueOverview["full"];
 }
 
 /** The work of all workers and drains of a queue. */
