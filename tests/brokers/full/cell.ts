@@ -56,7 +56,7 @@ export async function checkCell(writeName, way) {
     broker: () => way.connect(),
     queues: [work, next],
     grace: 0,
-    log: (line) => void log.push(JSON.stringify(line)),
+    log: (...line) => void log.push(Bun.inspect(line)),
   });
   const hasRunHealthy = () => HEALTHY.every((n) => effects.includes(n));
   const look = async () => {
