@@ -6,7 +6,6 @@ import { bundle } from "../../../bench/edge/bundle.ts";
 import { Isolate } from "../../../bench/edge/isolate.ts";
 import { Scratch } from "../../../bench/support/servers.ts";
 import manifest from "../../../package.json" with { type: "json" };
-import { RunningCommand } from "../../surfaces/cli/process.ts";
 import { NODE } from "../node/process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
@@ -103,9 +102,12 @@ test("the other entry points and createJobs load without an error on Node", asyn
     new Error("the only one");`);
   const built = await Bun.build({ entrypoints: [entry], target: "node", packages: "external" });
   const input = watched(await built.outputs[0].text());
-  await using node = new RunningCommand([NODE, PRINT_THROWN, "--input-type=module"], { cwd: ROOT, input });
-  const { code, out, err } = await node.ended();
-  expect(code, err).toBe(0);
+  // V8 drops what does not fit into a pipe, because Node makes it non-blocking.
+  const output = scratch.file();
+  const streams = { stdin: Buffer.from(input), stdout: Bun.file(output) };
+  const node = Bun.spawnSync([NODE, PRINT_THROWN, "--input-type=module"], { cwd: ROOT, ...streams });
+  expect(node.exitCode, String(node.stderr)).toBe(0);
+  const out = await Bun.file(output).text();
   // Node and other packages have errors of their own.
   const own = stacksIn(out).filter((stack) => stack.includes("[eval1]"));
   expect(own, own.join("\n")).toHaveLength(1);
