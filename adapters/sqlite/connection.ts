@@ -26,6 +26,8 @@ export class SqliteConnection {
    * these need not be stored, and the claims of an idle worker write nothing.
    */
   readonly spentClaims = new Remembered<true>(REMEMBER_LEASE_MS);
+  /** The queues whose last verdicts or claim found no room. A full database cannot store that. */
+  readonly fullQueues = new Set<string>();
   readonly forwarding: Forwarding;
   /** Undefined in a queue's Durable Object. */
   readonly files: FileSupport | undefined;
@@ -158,6 +160,10 @@ export class SqliteConnection {
   /** True if an error means that another connection is writing. */
   isBusy(error: unknown): boolean {
     return this.#troubleOf(error) === "busy";
+  }
+
+  lacksRoomFor(queue: string): boolean {
+    return this.fullQueues.has(queue) || this.#opened?.driver.lacksRoom?.() === true;
   }
 
   /** True if an error means that the disk or the database is full. */

@@ -203,7 +203,7 @@ class FileDriver implements SqlDriver {
   }
 
   transaction<T>(fn: () => T, addsJobs = false): T {
-    const mustFit = addsJobs && this.#reserve?.hasRoom() === false;
+    const mustFit = addsJobs && this.lacksRoom();
     this.#begin.run();
     try {
       const result = fn();
@@ -244,6 +244,10 @@ class FileDriver implements SqlDriver {
     } catch {
       // The database itself would have to grow.
     }
+  }
+
+  lacksRoom(): boolean {
+    return this.#reserve?.hasRoom() === false;
   }
 
   otherCommits(): number {

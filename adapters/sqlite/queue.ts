@@ -69,6 +69,10 @@ const NO_ROOM =
 type Warnings = NonNullable<ExchangeReply["warnings"]>;
 
 const NO_JOBS: QueueSizes = Object.freeze({ ready: 0, delayed: 0, held: 0, dead: 0, paused: false });
+const FULL: QueueOverview["full"] = {
+  message: "The disk is full, or the database has reached its size limit",
+  fix: "Free some space, or delete dead letters and finished jobs",
+};
 
 /** A queue in a database. Each verb is one transaction, also an exchange. */
 export class SqliteQueue implements BrokerQueue {
@@ -203,7 +207,8 @@ export class SqliteQueue implements BrokerQueue {
       if (typeof n !== "number") return { sizes: NO_JOBS, history: [] };
       const tables = new Tables(sql, n);
       const sizes = sizesOf(tables, now);
-      return { sizes, history: historyOf(tables), ...overdueIn(tables, sizes, now) };
+      const full = sizes.ready + sizes.held > 0 && this.#connection.lacksRoomFor(this.name) && { full: FULL };
+      return { sizes, history: historyOf(tables), ...overdueIn(tables, sizes, now), ...full };
     });
   }
 
@@ -426,7 +431,12 @@ export class SqliteQueue implements BrokerQueue {
       const history = request.history && addToHistory(tables, request.history);
       return { settled, renewed, history, claimed: request.claim && this.#claim(tables, request.claim, now) };
     };
-    const { settled, renewed, history, claimed } = await this.#write(verb, run, addsJobs);
+    const { fullQueues } = this.#connection;
+    const { settled, renewed, history, claimed } = await this.#write(verb, run, addsJobs).catch((error) => {
+      if (this.#connection.isFull(error)) fullQueues.add(this.name);
+      throw error;
+    });
+    if (request.claim || request.settle.length > 0) fullQueues.delete(this.name);
     for (const queue of settled.news) this.#watchers.announce(queue);
     for (const { delivery, verdict } of request.settle) this.#notify(delivery.id, isEnd(verdict));
     if (this.#isLimited && request.settle.length > 0) this.#announce();

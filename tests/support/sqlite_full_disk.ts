@@ -10,7 +10,9 @@ import { join } from "node:path";
 import { ACK, idsOf, job, take } from "../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
+import { createJobs, queue as named } from "../../runtimes/app/mod.ts";
 import type { BrokerQueue, Delivery, Verdict } from "../../src/broker.ts";
+import { diagnosesOf } from "../brokers/full/cell.ts";
 import { SETTINGS } from "./sqlite_scratch.ts";
 
 const SMALL_BYTES = 64 * 1024 * 1024;
@@ -130,11 +132,31 @@ async function cleared() {
   return { freeBytes, lost, again };
 }
 
+/** Returns the causes that a dashboard without a worker shows, before and after the disk has filled. */
+async function diagnosed() {
+  const { broker, queue } = await open();
+  const app = createJobs({
+    broker: `sqlite:${join(folder, "jobs.db")}`,
+    queues: [named("work").handle(() => {})],
+  });
+  const causes = async () => (await diagnosesOf(app)).map(({ cause }) => cause);
+  await put(queue, 1);
+  const before = await causes();
+  await putAll(queue);
+  fill();
+  await take(queue, 16);
+  fill();
+  const after = await causes();
+  await Promise.all([app.close(), broker.close()]);
+  return { before, after };
+}
+
 const SCENARIOS: Record<string, () => Promise<unknown>> = {
   fullByEnqueues,
   fullWhileClosed,
   cleared,
   kept,
   followed,
+  diagnosed,
 };
 console.log(JSON.stringify(await SCENARIOS[scenario]?.()));

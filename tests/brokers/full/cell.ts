@@ -59,7 +59,10 @@ export async function checkCell(writeName, way) {
     log: (...line) => void log.push(Bun.inspect(line)),
   });
   const hasRunHealthy = () => HEALTHY.every((n) => effects.includes(n));
+  // Only the earlier worker learns that its release was refused.
+  const isLogged = () => write.before === "stops" || way.cause.test(log.join());
   const look = async () => {
+    await Bun.sleep(300);
     const counts = [await app.counts(work), await app.counts(next)];
     const left = counts.reduce((sum, { ready, delayed, running }) => sum + ready + delayed + running, 0);
     const hasRun = new Set(effects).size === NUMBERS.length && (!write.follows || followed.length >= 3);
@@ -75,8 +78,7 @@ export async function checkCell(writeName, way) {
     await app.start();
     const { hasEnded, full } = await eventually(
       look,
-      (seen) =>
-        seen.hasEnded || (seen.full && way.cause.test(log.join()) && (way.mayStall || hasRunHealthy())),
+      (seen) => seen.hasEnded || (seen.full && isLogged() && (way.mayStall || hasRunHealthy())),
     );
     if (!hasEnded) expect(full).toMatch(way.cause);
     const outcome = hasEnded ? "all end" : hasRunHealthy() ? "healthy jobs run" : "named";

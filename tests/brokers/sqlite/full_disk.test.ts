@@ -34,3 +34,7 @@ test("on a full disk the queue can be cleared, and then accepts jobs again", asy
 test.each(["kept", "followed"])("on a full disk all accepted jobs run, also if they are %s", async (how) => {
   expect(await onFullDisk(how)).toEqual({ freeBytes: 0, lost: 0 });
 });
+
+test("a dashboard names the full disk, also without a worker beside it", async () => {
+  expect(await onFullDisk("diagnosed")).toEqual({ before: [], after: ["full"] });
+});
