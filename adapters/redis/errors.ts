@@ -89,12 +89,25 @@ const HARMLESS = [
   /^HTTP \d{3}$/,
 ];
 
-/** Upstash's errors for too much data, and what to do. The error of a script may quote them anywhere. */
-const QUOTAS: Readonly<Record<string, string>> = {
-  "DB capacity quota exceeded": "delete dead letters or finished jobs of this app, or choose a larger plan",
-  "max single record size exceeded":
+/** Upstash's errors for too much data. The error of a script may quote them anywhere. */
+export const DATABASE_FULL = "DB capacity quota exceeded";
+export const KEY_FULL = "max single record size exceeded";
+
+const QUOTAS = {
+  [DATABASE_FULL]: "delete dead letters or finished jobs of this app, or choose a larger plan",
+  [KEY_FULL]:
     "let workers shorten the queue, delete its dead letters or old runs, or spread its jobs over more queues",
 };
+
+/** Returns what is full, and the cure. An empty key stands for the database. */
+export function describeFull(key: string): { message: string; fix: string } {
+  const quota = key === "" ? DATABASE_FULL : KEY_FULL;
+  const cure = /}:dead/.test(key) ? "delete dead letters, and limit them with keepDead" : QUOTAS[quota];
+  return {
+    message: `The Redis ${key === "" ? "database" : `key ${key}`} is full (${quota})`,
+    fix: `To make room, ${cure}`,
+  };
+}
 
 /** Error replies that are sent before a command or a script has changed anything. */
 const NOTHING_DONE =

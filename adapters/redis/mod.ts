@@ -19,6 +19,7 @@
  * - `lease:ID` (list): the number of unsettled jobs, then the claimed jobs. After the lease, for 60 s, it is
  *   a string that says which of them were lost.
  * - `appended:ID` (list): texts that were appended to the jobs of a lease. See `scripts/saves.ts`.
+ * - `verdict:ID` (string, expires): a verdict that waits for room. See `scripts/set_aside.ts`.
  * - `history` (list): the entries of the queue's history.
  * - `delayed:ids`, `returned:ids` and `lines:ids` (sorted sets): indexes by id. See `scripts/id_index.ts`.
  * - `leases` (sorted set): lease ids by deadline.

@@ -50,7 +50,7 @@ import {
   VANISHED,
 } from "./data_loss.ts";
 import { countJobs, exceedsRequest, splitIntoParts, splitIntoSteps } from "./enqueue_parts.ts";
-import { missingRights, RequestFailure } from "./errors.ts";
+import { describeFull, KEY_FULL, missingRights, RequestFailure } from "./errors.ts";
 import { changeGroup, listGroups } from "./groups.ts";
 import { clearJobs, redriveJobs } from "./manage.ts";
 import { deliverMessages, hasMessages } from "./messages.ts";
@@ -79,7 +79,7 @@ import {
 import { searchById } from "./search.ts";
 import type { ResolvedRedisOptions } from "./settings.ts";
 import { HOLDS_ID, type ListLengths, planSettlements, tokensOf } from "./settlements.ts";
-import { readOverdue, readSizes } from "./sizes.ts";
+import { readFull, readOverdue, readSizes } from "./sizes.ts";
 import { type RedisSource, sourceArgs } from "./sources.ts";
 import { MAX_STEP_JOBS, type ScriptCaller } from "./steps.ts";
 import { watchSource } from "./watch.ts";
@@ -279,7 +279,7 @@ export class RedisQueue implements BrokerQueue {
     if (!Array.isArray(history)) throw this.#unexpectedReply("overview");
     const drainNote = reply.at(-4);
     const noted = typeof drainNote === "string" && drainNote !== "" && { drainNote };
-    return { sizes: readSizes(reply), history, ...readOverdue(reply), ...noted };
+    return { sizes: readSizes(reply), history, ...readOverdue(reply), ...readFull(reply), ...noted };
   }
 
   peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
@@ -487,7 +487,13 @@ export class RedisQueue implements BrokerQueue {
     ];
     const max = claim?.max ?? 0;
     steps.push(lastStep(plan.steps.at(-1) as string[], inSteps ? MAX_STEP_JOBS : max));
-    const replies = await this.#runAll(verb, EXCHANGE, steps, () => [lastStep(plan.asOneStep(), max)]);
+    const send = (): Promise<unknown[][]> =>
+      this.#runAll(verb, EXCHANGE, steps, () => [lastStep(plan.asOneStep(), max)]);
+    const replies = await send().catch((error: Error) => {
+      // The refused script has marked the queue, so the next one sets aside what does not fit.
+      const hasVerdict = settle.some(({ verdict }) => verdict.kind !== "save");
+      return hasVerdict && error.message.includes(KEY_FULL) ? send() : Promise.reject(error);
+    });
     const [, , renewals, stats, memory, nextDue, records, cancelled, summary, entries] = replies.at(-1) ?? [];
     const letters = replies.flatMap((reply) => reply[1]);
     const settled = plan.results(letters);
@@ -504,13 +510,15 @@ export class RedisQueue implements BrokerQueue {
     const isCatchingUp = nextDue === "outbox";
     const nextDueMs = isCatchingUp ? 0 : Number(nextDue);
     if (claim) this.#heldUpClaims = records.length === 0 && nextDueMs === 0 ? this.#heldUpClaims + 1 : 0;
-    const obstacles = replies.flatMap((reply) => (reply[10] ?? []) as [string, string][]);
+    const obstacles = replies.flatMap((reply) => (reply[10] ?? []) as [string, string, string?][]);
     const deliveries = claim ? deliveriesOf(claim.leaseId, records) : [];
     const ratedAt = replies.at(-1)?.[11];
     return {
       settled,
       ...(obstacles.length > 0 && {
-        warnings: obstacles.map(([id, why]) => deadWarning(id, JSON.parse(why))),
+        warnings: obstacles.map(([id, why, key]) =>
+          key ? asideWarning(id, key) : deadWarning(id, JSON.parse(why)),
+        ),
       }),
       ...(settle.length > 0 && (letters as string[]).every((one) => one === "K") && { hasKept: true }),
       renewed: renew.map((id, at) => (renewals[at] === "h" ? heldLease(id, cancelled) : "lost")),
@@ -680,6 +688,11 @@ export class RedisQueue implements BrokerQueue {
 
 function deadWarning(jobId: string, why: string): { jobId: string; message: string; isDead: true } {
   return { jobId, message: `${why}. The job is a dead letter`, isDead: true };
+}
+
+function asideWarning(jobId: string, key: string): { jobId: string; message: string } {
+  const { message, fix } = describeFull(key);
+  return { jobId, message: `${message}. The job counts as running until its outcome can be stored. ${fix}` };
 }
 
 /** Returns the size of the largest record that an enqueue can make. Base64 adds a third to a body. */

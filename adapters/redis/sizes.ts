@@ -1,4 +1,5 @@
-import type { Overdue, QueueSizes } from "../../src/broker.ts";
+import type { Overdue, QueueOverview, QueueSizes } from "../../src/broker.ts";
+import { describeFull } from "./errors.ts";
 
 /** Reads the reply of the script in `scripts/sizes.ts`. */
 export function readSizes(reply: readonly unknown[]): QueueSizes {
@@ -22,4 +23,9 @@ export function readOverdue(reply: readonly unknown[]): Overdue {
     ...(jobMs !== "" && { jobOverdueMs: Number(jobMs) }),
     ...(recordMs !== "" && { recordOverdueMs: Number(recordMs) }),
   };
+}
+
+export function readFull(reply: readonly unknown[]): Pick<QueueOverview, "full"> {
+  const field = String(reply[9]);
+  return field === "" ? {} : { full: describeFull(field.slice(field.indexOf("|") + 1)) };
 }

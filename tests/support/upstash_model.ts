@@ -48,6 +48,8 @@ local redis, string, table, unpack = (function(redis, string, table, unpack)
     if rule.kind == 'stop' and writes.count == rule.nth then
       writes.is_stopped = true
       error('stopped', 0)
+    elseif stores and key == rule.fullKey then
+      return {err = 'ERR max single record size exceeded'}
     elseif rule.kind == 'size' and stores and key == rule.key then
       local items = tonumber(redis.pcall('LLEN', key)) or redis.call('HLEN', key)
       if items >= rule.items then return {err = 'ERR max single record size exceeded'} end
@@ -112,6 +114,8 @@ export class UpstashModel {
   readonly writers = new Set<string>();
   /** Called when a script is stopped, before its caller gets the error. */
   onStop = () => {};
+  /** A key that takes only deletes, whatever else is refused. */
+  fullKey: string | undefined;
   #refusal: Refusal | undefined;
   /** Requests take turns, so that each write has one number. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -181,7 +185,7 @@ export class UpstashModel {
     if (changed === undefined) return { error: "NOSCRIPT No matching script" };
     const digest = name === "eval" ? Bun.SHA1.hash(script, "hex") : script;
     if (name === "eval") this.#digests.set(digest, Bun.SHA1.hash(changed, "hex"));
-    const rule = { nth: 0, ...this.#refusal };
+    const rule = { nth: 0, fullKey: this.fullKey, ...this.#refusal };
     rule.nth -= this.writes;
     const reply = await this.send(name, changed, ...args, JSON.stringify(rule));
     if (reply.error !== undefined) return reply;

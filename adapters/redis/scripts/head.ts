@@ -118,7 +118,7 @@ local function read_state(prefix, is_clean)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
     'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related', 'kept', 'watched', 'urged',
-    'limited', 'note', 'walk', 'runs', 'outdated', 'outbox')
+    'limited', 'note', 'walk', 'runs', 'outdated', 'outbox', 'full')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
   if format and not string.find(format, '^[1-${SPREAD_FORMAT}]$') then
@@ -183,6 +183,8 @@ local function read_state(prefix, is_clean)
     outdated = fields[30],
     -- See outbox.ts.
     outbox = fields[31],
+    -- See set_aside.ts.
+    full = fields[32],
     -- The rest is not stored. How many more jobs have left leases than entered them:
     freed = 0,
     -- How many jobs have left the lines of their keys:

@@ -14,7 +14,7 @@ const MAX_GAPS = 100;
 export const TURNS = lua`
 -- True if it is the turn of the first job in a line.
 local function has_next(q, line)
-  return not q.is_frozen and line.up <= 0 and line.turn < (line.most or q.most) and length_of(line) > 0
+  return not q.is_frozen and line.up <= 0 and line.turn < most_of(q, line) and length_of(line) > 0
 end
 
 local function any_has_next(q)
@@ -109,7 +109,7 @@ local function admit(q, record)
   if not key then return record end
   if in_turn then return signed(record, '=') end
   local line = line_of(q, key)
-  local has_room = not q.is_frozen and line.up <= 0 and line.turn < (line.most or q.most)
+  local has_room = not q.is_frozen and line.up <= 0 and line.turn < most_of(q, line)
   if has_room and length_of(line) == 0 and line.starts <= now() then
     line.turn = line.turn + 1
     line.up = 1

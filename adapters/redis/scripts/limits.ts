@@ -30,6 +30,29 @@ local function next_of_key(q, line)
   line.starts = math.max(line.starts, now() - rate.perMs * ${KEY_SLACK}) + interval
 end
 
+-- Jobs whose verdicts are set aside count as held, but nobody runs them. So each raises the limits by one.
+local function is_aside(lease) return string.sub(lease, 1, 6) == 'aside:' end
+
+local function count_aside(aside, lease, more)
+  local key = string.sub(lease, string.find(lease, ':', 7, true) + 1)
+  aside.count = aside.count + more
+  aside.by_key[key] = (aside.by_key[key] or 0) + more
+end
+
+local function aside_in(q)
+  if q.aside then return q.aside end
+  q.aside = {count = 0, by_key = {}}
+  for _, id in ipairs(q.full and call('ZRANGE', q.prefix .. 'leases', 0, -1) or {}) do
+    if is_aside(id) then count_aside(q.aside, id, 1) end
+  end
+  return q.aside
+end
+
+-- Returns how many jobs of a key may be in turn.
+local function most_of(q, line)
+  return (line.most or q.most) + (q.full and not q.ordered and aside_in(q).by_key[line.key] or 0)
+end
+
 local function count_held(with_stopping)
   local held = 0
   for _, id in ipairs(call('ZRANGE', LEASES, 0, -1)) do
@@ -61,7 +84,7 @@ end
 local function room()
   local rules, free, opens = rules_of(state), math.huge, now()
   if rules.running then
-    free = rules.running - state.held + state.freed
+    free = rules.running - state.held + state.freed + aside_in(state).count
     if free <= 0 then return 0, tonumber(call('ZRANGE', LEASES, 0, 0, 'WITHSCORES')[2]) or now() end
   end
   if rules.rate then

@@ -80,7 +80,7 @@ local function load(q, keys)
     local rate = own and own.rate
     local starts = (rate or q.key_rate) and tonumber(paces[i]) or 0
     q.lines[key] = {
-      turn = tonumber(turn), up = tonumber(up), first = tonumber(first), last = tonumber(last),
+      key = key, turn = tonumber(turn), up = tonumber(up), first = tonumber(first), last = tonumber(last),
       gaps = tonumber(gaps), starts = starts, stored = texts[i], stored_starts = starts,
       most = own and not q.ordered and own.running, rate = rate, tally = tally, stored_tally = tally,
     }

@@ -69,16 +69,16 @@ local function bury_oversized(record, most_bytes)
     whole(most_bytes) .. '); raise maxRequestBytes to have it"', attempts)
 end
 
--- True if the key of a ready job has no room: its limit was lowered, or an urgent job runs in this one's place.
+-- True if the key of a ready job has no room: its limit was lowered, or another job runs in this one's place.
 -- Otherwise it notes the job in batch.unstarted, which counts those that their lines do not show as held yet.
 local function is_overtaken(batch, record)
-  if state.is_frozen or not (state.limited or state.urged) then return false end
+  if state.is_frozen or not (state.limited or state.urged or state.full) then return false end
   rules_of(state)
-  local is_limited = state.limited and not state.ordered
+  local is_limited = (state.limited or state.full) and not state.ordered
   local key = (is_limited or state.urged and state.most < math.huge) and select(2, marks(record))
   if not key then return false end
   local line, unstarted = line_of(state, key), batch.unstarted[key] or 0
-  if line.turn - line.up + unstarted >= (line.most or state.most) then return true end
+  if line.turn - line.up + unstarted >= most_of(state, line) then return true end
   if is_limited then batch.unstarted[key] = unstarted + 1 end
   return false
 end

@@ -115,6 +115,9 @@ local function run(main)
     undo()
     if state.has_unsaved_counters then distrust(state) end
   end
+  if change.full_key and not change.brings_jobs then
+    try('HSET', KEYS[1], 'full', whole(now()) .. '|' .. change.full_key)
+  end
   local refusal = close_logs()
   if is_done and not refusal then return reply end
   local message = is_done and refusal or error_in(reply) or tostring(reply)

@@ -268,7 +268,8 @@ local function remembered(id, verdicts)
   return letters
 end
 
-local function settle()
+-- Settles the next lease of the request. While a key is full, if_full is settle_or_set_aside.
+local function settle(if_full)
   local id, all, count = arg(), tonumber(arg()), tonumber(arg())
   local names, verdicts = {}, {}
   for i = 1, count do
@@ -282,6 +283,6 @@ local function settle()
   for slot = 1, all do verdicts[slot] = {slot = slot, kind = 'a', follow_ups = {}} end
   -- An ended lease is no list.
   if records.err then return remembered(id, verdicts) end
-  return settle_each(id, tonumber(open), records, verdicts)
+  return if_full and if_full(id, verdicts) or settle_each(id, tonumber(open), records, verdicts)
 end
 `;

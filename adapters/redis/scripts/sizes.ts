@@ -1,13 +1,18 @@
+import { DATABASE_FULL } from "../errors.ts";
 import { lua } from "./lua.ts";
 import { script } from "./script.ts";
+
+/** An overview checks for room once the next job is this old, in milliseconds. */
+const PROBE_AFTER_MS = 10_000;
 
 /**
  * Counts the jobs. Arguments: generation; `1` to read the history too.
  *
  * Reply: `ok`, the numbers of ready, delayed, held and dead jobs, the milliseconds until a pause ends, how
  * many of the ready jobs wait for their key, the rules as JSON or `''`, when the next job was enqueued or
- * `''`, the note of the last drain or `''`, the two times of `Overdue` or `''`, and the history. A pause with
- * no end is -1, and none is 0. Bodies in the inbox and in the source have no time.
+ * `''`, the field `full` (with no key for the database) or `''`, the note of the last drain or `''`, the two
+ * times of `Overdue` or `''`, and the history. A pause with no end is -1, and none is 0. Bodies in the inbox
+ * and in the source have no time.
  */
 export const SIZES = script(
   [],
@@ -40,7 +45,12 @@ local pause_ms = state.paused == '1' and -1 or state.paused and tonumber(state.p
 local history = is_overview and call('LRANGE', PREFIX .. 'history', 0, -1) or {}
 local drain_note = exists[NOTE] and call('GET', NOTE) or ''
 local function overdue(time) return time and tonumber(time) <= now() and whole(now() - tonumber(time)) or '' end
-return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest, drain_note,
+local full = total + held > 0 and state.full or ''
+-- A full database cannot store that it is full. This write changes nothing, because the key exists.
+if is_overview and state.generation and now() - (tonumber(oldest) or now()) > ${PROBE_AFTER_MS} then
+  if contains(error_in(try('SET', QUEUE, '', 'NX')) or '', '${DATABASE_FULL}') then full = '|' end
+end
+return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest, full, drain_note,
   overdue(job_due), overdue(string.match(state.records or '', '^%d+')), history}
 `,
 );

@@ -22,6 +22,7 @@
  * @module
  */
 
+import { KEY_FULL } from "../errors.ts";
 import { lua } from "./lua.ts";
 import { FORGET_OUTLOOK } from "./survey.ts";
 import { UNDO_LOG } from "./undo_log.ts";
@@ -36,7 +37,7 @@ ${FORGET_OUTLOOK}
 -- refusal: the error that ended the first phase. blocked: an error that forbids all further storing.
 -- brings_jobs: true in scripts that a Redis with a full memory should refuse.
 -- messages: see sending.ts, which also adds the function post_messages.
--- untracking: see ids.ts.
+-- untracking: see ids.ts. full_key: the last key that was refused for its size.
 local change = {undos = {}, receipts = {}, untracking = {}, removals = {}, messages = {},
   refusal = false, blocked = false, brings_jobs = false}
 local function on_undo(action) change.undos[#change.undos + 1] = action end
@@ -66,10 +67,10 @@ local function write(command)
     try('PERSIST', LEASES)
     answer = try(unpack(command))
   end
-  if for_index and not error_in(answer) and error_in(try(unpack(for_index))) then
-    try('UNLINK', for_index[2])
-  end
-  return answer, error_in(answer)
+  local refusal = error_in(answer)
+  if refusal and contains(refusal, '${KEY_FULL}') then change.full_key = command[2] end
+  if for_index and not refusal and error_in(try(unpack(for_index))) then try('UNLINK', for_index[2]) end
+  return answer, refusal
 end
 
 -- Ends the first phase because of a refused write.
