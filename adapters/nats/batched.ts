@@ -5,8 +5,7 @@
  * @module
  */
 import type { JetStreamApi, MessageQuery, StoredMessage } from "./api.ts";
-import { addHeadroom } from "./headroom.ts";
-import { type PubAck, type Publication, StreamFullError, tryPublish } from "./publish.ts";
+import { type PubAck, type Publication, tryPublish } from "./publish.ts";
 
 /** The server cuts a connection that has more than 64 MB to receive, and a message can have 1 MB. */
 export const MAX_READS = 40;
@@ -70,20 +69,9 @@ export const removeMessage = batched<number, void>(async (api, stream, sequences
   return [];
 });
 
-async function publishEach(
-  { session, verb, timeoutMs }: JetStreamApi,
-  messages: readonly Publication[],
-): Promise<(PubAck | Error)[]> {
+const publishTo = batched<Publication, PubAck>(async ({ session, verb, timeoutMs }, _, messages) => {
   const { acks, failure } = await tryPublish(session, verb, timeoutMs, messages);
-  return messages.map((_, at) => acks[at] ?? (failure as Error));
-}
-
-const publishTo = batched<Publication, PubAck>(async (api, stream, messages) => {
-  const results = await publishEach(api, messages);
-  const refused = messages.filter((_, at) => results[at] instanceof StreamFullError);
-  if (refused.length === 0 || !(await addHeadroom(api, stream))) return results;
-  const again = await publishEach(api, refused);
-  return results.map((result) => (result instanceof StreamFullError && again.shift()) || result);
+  return acks.map((ack) => ack ?? (failure as Error));
 });
 
 export function publishMessage(api: JetStreamApi, message: Publication): Promise<PubAck> {

@@ -5,7 +5,7 @@
  * grows when it runs. So the first worker that a stream refuses raises its `max_bytes`, and notes the earlier
  * size in its metadata. Producers still stop at that size.
  *
- * Lowering `max_bytes` would drop jobs. So there is only one step, which workers may take at once.
+ * There is only one step, so any number of workers may take it at once.
  *
  * @module
  */
@@ -13,16 +13,21 @@ import type { StreamConfig, StreamInfo } from "nats.ws";
 import { byteLength } from "../kit/core.ts";
 import type { JetStreamApi } from "./api.ts";
 import { SAFE_MAX_BYTES_VERSION } from "./create_stream.ts";
+import { StreamFullError } from "./full/refusal.ts";
 import { nats } from "./library.ts";
-import { type Publication, StreamFullError } from "./publish.ts";
+import type { OutgoingRequest } from "./session.ts";
 
 const PRODUCER_BYTES = "eddy.producer_bytes";
-/** The verbs that move jobs towards their end. */
+/** The verbs of workers, and those by which an operator gets jobs to their end. */
 const EMPTYING_VERBS: ReadonlySet<string> = new Set([
   "open",
   "claim",
   "settle",
+  "renew",
   "abandon",
+  "note a drain",
+  "pause",
+  "resume",
   "cancel",
   "clear",
 ]);
@@ -43,7 +48,7 @@ function producerBytes(config: StreamConfig): number {
   const { max_bytes, metadata } = config;
   if (max_bytes <= 0) return Infinity;
   const earlier = Number(metadata?.[PRODUCER_BYTES]);
-  return max_bytes === growthOf(config) * earlier ? earlier : max_bytes;
+  return max_bytes === growthOf(config) * earlier ? Math.ceil(earlier) : max_bytes;
 }
 
 function hasHeadroom(config: StreamConfig): boolean {
@@ -54,22 +59,24 @@ export function isNearlyFull({ config, state }: StreamInfo): boolean {
   return Math.max(state.bytes / producerBytes(config), state.messages / config.max_msgs) >= NEARLY_FULL;
 }
 
-/** Call when a full stream has refused a message. Returns true if it has headroom now. Never rejects. */
+/** Call when `max_bytes` has refused a message. Returns true if it has headroom now. Never rejects. */
 export async function addHeadroom(api: JetStreamApi, stream: string): Promise<boolean> {
   if (!EMPTYING_VERBS.has(api.verb) || api.session.isOlderThan(SAFE_MAX_BYTES_VERSION)) return false;
   try {
-    const { config, state } = await api.streamInfo(stream);
+    const { config } = await api.streamInfo(stream);
     if (hasHeadroom(config)) return true;
     const { max_bytes, metadata, retention, max_msgs_per_subject } = config;
     const isForDeadLetters = retention === nats.RetentionPolicy.Limits && max_msgs_per_subject !== 1;
-    if (max_bytes <= 0 || isForDeadLetters || state.messages === config.max_msgs) return false;
+    if (max_bytes <= 0 || isForDeadLetters) return false;
+    // One byte less, so that an operator who sets the round size changes something.
+    const enlarged = growthOf(config) * max_bytes - 1;
     await api.ask(`STREAM.UPDATE.${stream}`, {
       ...config,
-      max_bytes: growthOf(config) * max_bytes,
-      metadata: { ...metadata, [PRODUCER_BYTES]: String(max_bytes) },
+      max_bytes: enlarged,
+      metadata: { ...metadata, [PRODUCER_BYTES]: String(enlarged / growthOf(config)) },
     });
     api.session.warn(
-      `The stream ${stream} was full, so Eddy has raised its max_bytes to let its jobs run. Producers still stop at ${max_bytes} bytes. Do not lower max_bytes below what the stream holds, or NATS drops jobs`,
+      `The stream ${stream} was full, so Eddy has raised its max_bytes to let its jobs run. Producers still stop at ${max_bytes} bytes`,
     );
     return true;
   } catch {
@@ -95,7 +102,7 @@ export class HeadroomGuard {
   }
 
   /** @throws {StreamFullError} if messages with these payloads would reach into the headroom. */
-  async check(api: JetStreamApi, messages: readonly Pick<Publication, "payload">[]): Promise<void> {
+  async check(api: JetStreamApi, messages: readonly Pick<OutgoingRequest, "payload">[]): Promise<void> {
     if (this.#uncheckedBytes === Infinity || messages.length === 0) return;
     const bytes = messages.reduce((sum, { payload }) => sum + byteLength(payload) + MESSAGE_BYTES, 0);
     this.#uncheckedBytes -= bytes;
@@ -112,9 +119,9 @@ export class HeadroomGuard {
     this.#uncheckedBytes = Math.min(room, size * UNCHECKED_SHARE);
     if (room >= 0 || !hasHeadroom(info.config)) return;
     throw new StreamFullError(
-      "nats",
       api.verb,
-      `Cannot ${api.verb}: the stream ${this.#stream} takes ${size} bytes from producers, and keeps the rest for workers. It is full. Raise its max_bytes, or remove jobs. The record of an ended job stays for about ten minutes`,
+      "max_bytes",
+      `the stream ${this.#stream} takes ${size} bytes from producers, and keeps the rest for workers. It is full. Raise its max_bytes above ${info.config.max_bytes}, or remove jobs. The record of an ended job stays for about ten minutes`,
     );
   }
 }

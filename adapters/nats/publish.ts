@@ -6,6 +6,15 @@
 import type { Msg } from "nats.ws";
 import { asError, BrokerError } from "../kit/core.ts";
 import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
+import { refusalOf, StreamFullError } from "./full/refusal.ts";
+import {
+  examineUncommitted,
+  mayChangeId,
+  spendsIds,
+  WRONG_LAST_SEQUENCE,
+  withNextId,
+} from "./full/spent_ids.ts";
+import { addHeadroom } from "./headroom.ts";
 import type { NatsSession, OutgoingRequest } from "./session.ts";
 import { sleepFor } from "./sleep.ts";
 
@@ -30,26 +39,31 @@ interface Published {
   readonly failure: Error | undefined;
 }
 
-/** The server's texts for a stream or a store that is full. */
-const FULL =
-  /^(maximum (messages|bytes) exceeded|maximum messages per subject exceeded|insufficient (storage )?resources|resource limits exceeded)/;
+/** `unheard` means that no stream got the message, `unknown` that it may be stored or not. */
+type Answer = PubAck | Error | "unheard" | "unknown";
 
-export class StreamFullError extends BrokerError {}
+/** A message that is being published. */
+interface Sending {
+  message: Publication;
+  answer: Answer;
+  /** True if no earlier message with its id is still in flight. */
+  isFlushed: boolean;
+}
 
 /** The server's error code for a message whose first copy is not committed yet. */
 const DUPLICATE_IN_PROCESS = 10158;
 /** The server's error codes for a subject that has another sequence, or another write in flight. */
-const CONFLICTS: ReadonlySet<number | undefined> = new Set([10071, 10164]);
+const CONFLICTS: ReadonlySet<number | undefined> = new Set([WRONG_LAST_SEQUENCE, 10164]);
 
 /** The first pause before a message is published again, in milliseconds. It doubles. */
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 250;
+/** Once the pause is this long, an uncommitted message may have a spent id. */
+const SPENT_PAUSE_MS = 40;
 
 /**
- * Publishes several messages at once and returns the result of each.
- *
- * In a cluster, the server does not know if a message is stored while its first copy is not committed. Such a
- * message is published again with the same id until the result is known.
+ * Publishes several messages at once and returns the result of each. Every write to a stream comes through
+ * here, so each one of a worker gets a full stream's headroom.
  *
  * @throws {BrokerError} if a response is missing after `timeoutMs`, or the connection dies.
  */
@@ -59,36 +73,74 @@ export async function tryPublish(
   timeoutMs: number,
   messages: readonly Publication[],
 ): Promise<Published> {
+  const api = new JetStreamApi(session, verb, timeoutMs);
+  const all = messages.map((message): Sending => ({ message, answer: "unknown", isFlushed: false }));
+  await sendUntilKnown(api, all);
+  const refused = all.filter(
+    ({ answer }) => answer instanceof StreamFullError && answer.limit === "max_bytes",
+  );
+  for (const [stream, some] of byStream(refused))
+    if (await addHeadroom(api, stream)) await sendUntilKnown(api, some);
+  const answers = all.map(({ answer }) => answer as PubAck | Error);
+  return {
+    acks: answers.map((answer) => (answer instanceof Error ? undefined : answer)),
+    failure: answers.find((answer) => answer instanceof Error),
+  };
+}
+
+/**
+ * Gives each message an ack or an error.
+ *
+ * In a cluster, the server does not know if a message is stored while its first copy is not committed. Such a
+ * message is published again with the same id until the result is known.
+ */
+async function sendUntilKnown(api: JetStreamApi, all: readonly Sending[]): Promise<void> {
+  const { session, verb, timeoutMs } = api;
   const until = session.now() + timeoutMs;
-  const acks = new Array<PubAck | undefined>(messages.length);
-  let failure: Error | undefined;
-  let open = messages.map((_, at) => at);
+  let open = all;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {
-    const sent = open.map((at) => messages[at] as Publication);
+    const sent = open.map(({ message }) => message);
     const replies = await session.call(verb, until - session.now(), sent, session.isClustered);
-    const unheard = new Set<string>();
-    open = open.filter((at, index) => {
-      const { stream } = messages[at] as Publication;
-      const answer = readAnswer(verb, replies[index], stream);
-      if (answer === "unheard") unheard.add(stream);
-      if (answer === "unheard" || answer === "unknown") return true;
-      if (answer instanceof Error) failure ??= answer;
-      else acks[at] = answer;
-      return false;
-    });
-    for (const stream of unheard) {
+    for (const [at, one] of open.entries()) one.answer = readAnswer(verb, replies[at], one.message.stream);
+    for (const [stream, some] of byStream(open.filter(({ answer }) => answer === "unheard"))) {
       const reason = await whyUnheard(session, verb, until - session.now(), stream);
-      if (reason === undefined) continue;
-      failure ??= reason;
-      open = open.filter((at) => messages[at]?.stream !== stream);
+      for (const one of some) one.answer = reason ?? "unheard";
     }
-    if (open.length === 0) return { acks, failure };
-    if (session.now() + pauseMs >= until) {
-      failure ??= notCommitted(verb, messages[open[0] as number] as Publication, timeoutMs);
-      return { acks, failure };
-    }
-    await sleepFor(pauseMs);
+    const hasNews =
+      pauseMs >= SPENT_PAUSE_MS &&
+      spendsIds(session) &&
+      (await replaceSpentIds(new JetStreamApi(session, verb, until - session.now()), open));
+    open = open.filter(({ answer }) => typeof answer === "string");
+    if (open.length === 0 || session.now() + pauseMs >= until) break;
+    if (!hasNews) await sleepFor(pauseMs);
   }
+  for (const one of open) one.answer = notCommitted(api, one);
+}
+
+/** Takes uncommitted messages one step towards a new id. Returns true if they can be sent again at once. */
+async function replaceSpentIds(api: JetStreamApi, open: readonly Sending[]): Promise<boolean> {
+  const unknown = open.filter(({ answer }) => answer === "unknown");
+  const unflushed = unknown.filter(({ isFlushed }) => !isFlushed);
+  const spent = unknown.filter(({ isFlushed, message }) => isFlushed && mayChangeId(api.verb, message));
+  for (const one of spent) {
+    one.message = withNextId(one.message);
+    one.isFlushed = false;
+  }
+  for (const [stream, some] of byStream(unflushed)) {
+    const messages = some.map(({ message }) => message);
+    // Without a leader, the messages may yet be stored.
+    const findings = await examineUncommitted(api, stream, messages).catch(() => []);
+    for (const [at, one] of some.entries()) {
+      const found = findings[at];
+      if (found instanceof Error) one.answer = found;
+      else one.isFlushed = found === true;
+    }
+  }
+  return spent.length > 0 || unflushed.some(({ isFlushed }) => isFlushed);
+}
+
+function byStream(some: readonly Sending[]): Map<string, Sending[]> {
+  return Map.groupBy(some, ({ message }) => message.stream);
 }
 
 /**
@@ -135,15 +187,7 @@ interface PubAckBody {
   readonly error?: { readonly err_code?: number; readonly description?: string };
 }
 
-/**
- * Reads a stream's response. `unheard` means that no stream got the message, `unknown` that it may be stored
- * or not.
- */
-function readAnswer(
-  verb: string,
-  reply: Msg | undefined,
-  stream: string,
-): PubAck | Error | "unheard" | "unknown" {
+function readAnswer(verb: string, reply: Msg | undefined, stream: string): Answer {
   if (reply === undefined) return "unheard";
   const { seq = 0, duplicate = false, error } = reply.json<PubAckBody>();
   if (error === undefined) {
@@ -153,15 +197,13 @@ function readAnswer(
   }
   if (error.err_code === DUPLICATE_IN_PROCESS) return "unknown";
   if (CONFLICTS.has(error.err_code)) return { sequence: 0, duplicate: false, isConflict: true };
-  const { description = "without a reason" } = error;
-  const fix = FULL.test(description)
-    ? ". It is full. Raise the limit of the stream or the server, or remove jobs"
-    : "";
-  const why = `the stream ${stream} refused the message: ${description.slice(0, 200)}${fix}`;
-  return new (fix ? StreamFullError : BrokerError)("nats", verb, `Cannot ${verb}: ${why}`);
+  return refusalOf(verb, stream, error.description ?? "without a reason");
 }
 
-function notCommitted(verb: string, { stream }: Publication, timeoutMs: number): BrokerError {
-  const text = `Cannot ${verb}: the stream ${stream} did not commit a message within ${Math.round(timeoutMs)} ms, so it may or may not be stored. Check that most of the stream's servers are up`;
+function notCommitted({ verb, timeoutMs }: JetStreamApi, { message, isFlushed }: Sending): BrokerError {
+  const fix = isFlushed
+    ? "If the stream was full, this cluster blocks the refused id for its dedupeWindow. Update nats-server to 2.12 or later"
+    : "Check that most of the stream's servers are up";
+  const text = `Cannot ${verb}: the stream ${message.stream} did not commit a message within ${Math.round(timeoutMs)} ms, so it may or may not be stored. ${fix}`;
   return new BrokerError("nats", verb, text);
 }

@@ -88,8 +88,9 @@ describe("the newest server", () => {
     );
     accepted.push(...(await fill(producer, name, "one key", 2_000, 100)));
     const { config, state } = await infoOf(`EDDY_JOBS_${name}`);
-    expect(config.max_bytes).toBe(2 * maxBytes);
+    expect(config.max_bytes).toBe(2 * maxBytes - 1);
     expect(warnings.join()).toContain("has raised its max_bytes");
+    expect(warnings.join()).not.toContain("drops jobs");
     expect(state.bytes).toBeWithin(maxBytes - 2_500, maxBytes + 500);
     gate.resolve();
     await untilEmpty(worker, name);
