@@ -114,9 +114,10 @@ async function send(
   });
   await headroom?.check(new JetStreamApi(session, "enqueue", timeoutMs), messages);
   const placed: PlacedJob[] = [];
+  const verb = jobs.some((one) => "sender" in one) ? "settle" : "enqueue";
   for (const round of inRounds(queue, jobs, awaited)) {
     const sent = round.map((at) => messages[at] as Publication);
-    const { acks, failure } = await tryPublish(session, "enqueue", timeoutMs, sent);
+    const { acks, failure } = await tryPublish(session, verb, timeoutMs, sent);
     for (const [index, at] of round.entries()) {
       const ack = acks[index];
       if (ack === undefined) continue;
