@@ -18,6 +18,7 @@ import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
 import { destinationOf } from "./destination.ts";
 import { toNats } from "./envelope.ts";
+import { StreamFullError } from "./full/refusal.ts";
 import type { HeldDelivery } from "./leases.ts";
 import { placeInLevel } from "./message.ts";
 import type { Provisioning } from "./provisioning.ts";
@@ -37,6 +38,8 @@ export const IN_PROGRESS = encoder.encode("+WPI");
 const RELEASE_SHARE = 1 / 8;
 /** The pause between two such attempts, in milliseconds. */
 const RELEASE_PAUSE_MS = 50;
+/** A retry waits for room for at least this share of the lease. */
+const ROOM_WAIT_SHARE = 1 / 8;
 
 /** A verdict on a delivery that is held. */
 type Ruling = readonly [held: HeldDelivery, verdict: Verdict];
@@ -45,6 +48,7 @@ type TrackedRuling = readonly [held: HeldDelivery, verdict: Verdict | Save, posi
 /** A copy of a job that is being published. */
 interface Copy extends Publication {
   readonly held: HeldDelivery;
+  readonly verdict: Verdict;
 }
 
 export class Settling {
@@ -53,6 +57,8 @@ export class Settling {
   readonly #holding: Holding;
   /** Releases in the background. */
   readonly #background = new Set<Promise<void>>();
+  /** When each retry was first refused for lack of room. */
+  readonly #refusedAt = new WeakMap<HeldDelivery, number>();
   #isClosing = false;
 
   constructor(queue: NatsQueueState, provisioning: Provisioning, holding: Holding) {
@@ -213,19 +219,40 @@ export class Settling {
         const { stream, subject, headers } = destinationOf(queue, api, held, verdict, {
           failures: verdict.saved ?? saved,
         });
-        copies.push({ held, stream, subject, payload: body, headers: toNats(headers) });
+        copies.push({ held, verdict, stream, subject, payload: body, headers: toNats(headers) });
       } catch (error) {
         failed ??= asError(error);
       }
     }
     const { acks, failure } = await tryPublish(session, verb, timeoutMs, copies);
-    failed ??= failure;
+    const left = copies.filter(
+      (copy, at) =>
+        acks[at] === undefined && !(failure instanceof StreamFullError && this.#retryInPlace(copy)),
+    );
+    if (left.length > 0) failed ??= failure;
     const stored = copies.filter((_, at) => acks[at] !== undefined);
     for (const { subject } of stored) queue.stored(subject);
     const helds = stored.map(({ held }) => held);
     await this.#end(session, helds, verb, timeoutMs, result);
     if (failed instanceof StreamGoneError) await this.#provisioning.makeAnew();
     if (failed !== undefined) throw failed;
+  }
+
+  /**
+   * Lets the lease of a retry expire that has found no room throughout its delay. Returns true if it has.
+   *
+   * A copy carries its error, so small jobs can outgrow any headroom. The server's next delivery needs no
+   * room, and counts as the next attempt.
+   */
+  #retryInPlace({ held, verdict }: Copy): boolean {
+    if (verdict.kind !== "retry" || verdict.isFree || held.message.consumer.kind === "source") return false;
+    const { leases, leaseMs } = this.#queue;
+    const now = this.#queue.now();
+    const refusedAt = this.#refusedAt.get(held) ?? now;
+    this.#refusedAt.set(held, refusedAt);
+    if (now - refusedAt < Math.max(verdict.delayMs, leaseMs * ROOM_WAIT_SHARE)) return false;
+    leases.settled(held, now);
+    return true;
   }
 
   /** Acks deliveries, which ends them at the server. */
