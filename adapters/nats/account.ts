@@ -12,6 +12,8 @@ export interface Account {
   /** The number of existing streams. */
   readonly streams: number;
   readonly maxStreams: number;
+  /** The part of `maxBytes` that is used. */
+  readonly bytes: number;
   /** The most bytes of all streams together. */
   readonly maxBytes: number;
   readonly maxStreamBytes: number;
@@ -19,6 +21,8 @@ export interface Account {
 
 interface Usage {
   readonly streams: number;
+  readonly storage: number;
+  readonly memory: number;
   readonly limits: AccountLimits;
 }
 
@@ -28,12 +32,15 @@ export async function readAccount(
   { storage, replicas }: ResolvedNatsOptions,
 ): Promise<Account> {
   const info = await api.ask<Usage & { readonly tiers?: Readonly<Record<string, Usage>> }>("INFO");
-  const { streams, limits } = info.tiers?.[`R${replicas}`] ?? info;
+  const tier = info.tiers?.[`R${replicas}`];
+  const { streams, limits, ...used } = tier ?? info;
   const bound = (limit: number): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
   const isFile = storage === "file";
   return {
     streams,
     maxStreams: bound(limits.max_streams),
+    // The server counts each replica as used, but multiplies the limit of a tier by their number.
+    bytes: (isFile ? used.storage : used.memory) / (tier ? replicas ** 2 : replicas),
     maxBytes: bound(isFile ? limits.max_storage : limits.max_memory) / replicas,
     maxStreamBytes: bound(isFile ? limits.storage_max_stream_bytes : limits.memory_max_stream_bytes),
   };
