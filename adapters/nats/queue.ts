@@ -30,6 +30,7 @@ import { Admin } from "./admin.ts";
 import type { JetStreamApi } from "./api.ts";
 import { NatsClaims } from "./claims.ts";
 import { readDrainNote } from "./drain_note.ts";
+import { findFull } from "./full/diagnosis.ts";
 import { checkRules } from "./limits/throttle.ts";
 import { moveIn } from "./move_in.ts";
 import { Moving } from "./moving.ts";
@@ -173,7 +174,8 @@ export class NatsQueue implements BrokerQueue {
       this.#api("sizes").then((api) => queue.timetable.overdue(api)),
       this.#api("sizes").then((api) => readDrainNote(api, queue.names)),
     ]);
-    return { ...overview, ...records, sizes, ...(drainNote !== "" && { drainNote }) };
+    const full = await findFull(queue, await queue.api("sizes", this.#timeoutMs / 4), sizes);
+    return { ...overview, ...records, sizes, ...(full && { full }), ...(drainNote !== "" && { drainNote }) };
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
