@@ -19,6 +19,8 @@ export interface NatsServerOptions {
   readonly maxPayload?: number;
   /** True to enable JetStream. Default true. */
   readonly jetStream?: boolean;
+  /** The most bytes of all streams on disk. Default: most of the disk. */
+  readonly maxFileStore?: number;
   /** Its name in a cluster. Default `eddy-test`. */
   readonly name?: string;
   /** Default 0, for a free port. */
@@ -49,12 +51,13 @@ export class NatsServer {
     this.#directory = directory;
     this.#lines = options.config ?? "";
     this.#jetStream = options.jetStream ?? true;
+    const limit = options.maxFileStore === undefined ? "" : `, max_file_store: ${options.maxFileStore}`;
     this.#config = (jetStream) => `
       host: "127.0.0.1"
       port: ${port}
       server_name: "${options.name ?? "eddy-test"}"
       max_payload: ${options.maxPayload ?? 8 * 1024 * 1024}
-      ${!jetStream ? "" : `jetstream { store_dir: "${join(directory, "store")}" }`}
+      ${!jetStream ? "" : `jetstream { store_dir: "${join(directory, "store")}"${limit} }`}
       websocket { host: "127.0.0.1", port: ${webSocketPort}, no_tls: true }
       ${this.#lines}
     `;
