@@ -114,6 +114,31 @@ test(
   TIMEOUT_MS,
 );
 
+test(
+  "keys and workflows empty their full queues if maxBytes is a hundredth of max_file_store",
+  async () => {
+    const maxBytes = sized(20_000, 100_000);
+    await using nats = await startOwnNats({ maxFileStore: 100 * maxBytes });
+    const done = new Set();
+    const names = Array.from({ length: sized(2, 8) }, (_, at) => `work-${at}`);
+    const queues = names.map((name, at) => {
+      const note = ({ body }) => void done.add(`${name} ${body.n}`);
+      return at % 2 === 0
+        ? queue(name).handle(note)
+        : queue(name).workflow((run) => run.step("only", () => note(run)));
+    });
+    await using worker = appAt(`${nats.server.url}?maxBytes=${maxBytes}`, { queues });
+    const accepted = [];
+    for (const name of names)
+      for (const n of await fill(worker.app, name, { size: 2_000, options: { key: "customer" } }))
+        accepted.push(`${name} ${n}`);
+    await worker.app.start();
+    for (const name of names) await untilEmpty(worker.app, name);
+    expect(accepted.filter((job) => !done.has(job))).toEqual([]);
+  },
+  TIMEOUT_MS,
+);
+
 describe("a cluster of 2.10, which remembers the ids of refused messages", () => {
   let cluster: NatsCluster;
   let count = 0;
