@@ -7,6 +7,7 @@ import type { JobState } from "../../../src/broker.ts";
 import type { JetStreamApi } from "../api.ts";
 import { allEnded } from "../batched.ts";
 import { freeIds } from "../freed_ids.ts";
+import { StreamFullError } from "../full/refusal.ts";
 import { isNearlyFull } from "../headroom.ts";
 import { hasOwnId } from "../identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
@@ -24,7 +25,7 @@ interface ClearingDeps {
  * Cancels the tracked jobs in these states, and calls `purge` to remove the messages. The effects come last,
  * because they may make other jobs ready.
  *
- * A full state stream has no room for tombstones. Then the messages go first, and their records are removed.
+ * Without room for tombstones, the messages go first, and their records are removed.
  *
  * @returns how many jobs `purge` has removed.
  */
@@ -35,7 +36,7 @@ export async function clearJobs(
   purge: () => Promise<number>,
 ): Promise<number> {
   const { queue, records } = deps;
-  const isFull =
+  let isFull =
     (await queue.store.has(api, `${JOB}.>`)) && isNearlyFull(await api.streamInfo(queue.names.state));
   // The message of a cancelled job may have stayed. See `guardsOthers`.
   const stayed: JobRecord[] = [];
@@ -47,7 +48,12 @@ export async function clearJobs(
     seen.add(key);
     if (wasCancelled && !isPending(value) && (await records.load(api, value, value.message)))
       stayed.push(value);
-    return isFull && !hasEnded(value) ? undefined : cancelInStates(api, deps, states, entry);
+    if (isFull && !hasEnded(value)) return undefined;
+    return cancelInStates(api, deps, states, entry).catch((error) => {
+      if (!(error instanceof StreamFullError)) throw error;
+      isFull = true;
+      return undefined;
+    });
   });
   let removed = await purge();
   for (const record of stayed)

@@ -10,7 +10,7 @@ import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { insist, untilEmpty } from "../nats/keys/apps.ts";
 import { backlog, fill, INPUTS } from "./nats_inputs.ts";
-import { editStream, startOwnNats } from "./nats_ways.ts";
+import { editStream, startOwnNats, WAYS } from "./nats_ways.ts";
 
 const TIMEOUT_MS = 180_000;
 const sorted = (numbers) => numbers.toSorted((a, b) => a - b);
@@ -135,6 +135,24 @@ test(
     await worker.app.start();
     for (const name of names) await untilEmpty(worker.app, name);
     expect(accepted.filter((job) => !done.has(job))).toEqual([]);
+  },
+  TIMEOUT_MS,
+);
+
+test.each(["server", "account"])(
+  "clear makes room where jobs with keys have filled the %s",
+  async (way) => {
+    await using nats = await startOwnNats(WAYS[way].server);
+    const done = [];
+    const work = backlog("work", done);
+    await using worker = appAt(nats.server.url, { queues: [work] });
+    await fill(worker.app, "work", { size: 50_000, options: { key: "customer" } });
+    await WAYS[way].fill(nats);
+    await worker.app.clear(work, { state: "ready" });
+    await worker.app.enqueue(work, { n: -1 }, { key: "customer" });
+    await worker.app.start();
+    await untilEmpty(worker.app, "work");
+    expect(done).toEqual([-1]);
   },
   TIMEOUT_MS,
 );
