@@ -6,6 +6,7 @@
  * @module
  */
 export { byteLength } from "../../src/define/body.ts";
+export { SEED_HEADER } from "../../src/define/checked.ts";
 export type { EnqueueOptions, QueueRef } from "../../src/define/enqueue_options.ts";
 export { lostResult } from "../../src/define/result.ts";
 export { type Diagnostics, type Finding, failed, ok, skipped, warning } from "../../src/diagnostics.ts";

@@ -66,12 +66,14 @@ export class BaseNatsBroker implements Broker {
   readonly name = "nats";
   readonly #options: ResolvedNatsOptions;
   readonly #link: NatsLink;
+  readonly #withState: ReadonlySet<Capability>;
   readonly #queues = new Map<string, QueueParts>();
 
   constructor(library: NatsLibrary, options: NatsBrokerOptions) {
     useLibrary(library);
     this.#options = resolveNatsOptions(options);
     this.#link = new NatsLink(this.#options);
+    this.#withState = this.#options.keepIds ? new Set([...WITH_COMMIT, "lastingIds"]) : WITH_COMMIT;
     registerWarnings(this, this.#link);
     // Otherwise this waits for the first queue, so that `createJobs` can redirect the warnings.
     if (options.onWarning !== undefined) this.#warnOfIgnoredParameters();
@@ -84,7 +86,7 @@ export class BaseNatsBroker implements Broker {
 
   get capabilities(): ReadonlySet<Capability> {
     for (const { queue } of this.#queues.values()) if (queue.store.isDenied) return CAPABILITIES;
-    return WITH_COMMIT;
+    return this.#withState;
   }
 
   /** The number of connections. Each WebSocket begins as one request. */

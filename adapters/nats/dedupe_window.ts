@@ -100,7 +100,7 @@ export class DedupeWindow {
     // A failed read must not fail an enqueue that has stored its jobs.
     const [results] = await Promise.all([enqueuing, this.#refresh(requestTimeoutMs).catch(() => {})]);
     const storedMs = queue.dedupeWindowMs;
-    if (storedMs < wantedMs) {
+    if (storedMs < wantedMs && !queue.options.keepIds) {
       const fix = "Give the queue's workers and producers the same dedupeWindow";
       this.#warn(storedMs, wantedMs, `A worker has lowered it, so a duplicate can run. ${fix}`);
     } else if (storedMs > wantedMs && results.some(({ duplicate }) => duplicate)) {

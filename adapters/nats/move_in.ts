@@ -4,38 +4,60 @@
  * @module
  */
 
-import type { MovedBatch, MovedJob } from "../../src/broker.ts";
+import { MEMBER_HEADER, type MovedBatch, type MovedJob } from "../../src/broker.ts";
 import { byteLength, hashOf } from "../kit/core.ts";
 import { levelOf } from "../kit/levels.ts";
 import type { JetStreamApi } from "./api.ts";
 import { allEnded, publishMessage } from "./batched.ts";
 import { type MoveDestination, withFailures } from "./destination.ts";
+import type { OutgoingJob } from "./enqueue.ts";
 import { asciiJson, HEADER, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
 import { locationOf, newUid } from "./identity.ts";
 import { levelTail, lineTail } from "./names.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 import { isPlainText } from "./tracking/holding.ts";
+import { windowToKeep, withKeptWindow } from "./tracking/kept_ids.ts";
 import { hasTies, type JobRecord, jobRecordKey, startedWith, untracked } from "./tracking/record.ts";
 import type { JobEntry } from "./tracking/records.ts";
+import type { Refusal } from "./tracking/taken_ids.ts";
 import type { Tracking } from "./tracking/tracking.ts";
 
+interface Arrival extends OutgoingJob {
+  readonly moved: MovedJob;
+}
+
 export async function moveIn(
-  { queue, intake, results, turns, uniqueIds }: Tracking,
+  tracking: Tracking,
   api: JetStreamApi,
   { id, jobs }: MovedBatch,
+  moverWindowMs: number,
 ): Promise<number> {
-  const { names, store, clock } = queue;
+  const { queue, intake, results, turns, uniqueIds } = tracking;
+  const { names, store, clock, options } = queue;
   if (jobs.some((job) => job.dueAt !== undefined))
     await queue.readClock(api.session, api.verb, api.timeoutMs);
-  // A reminder moves also where it can get no record, however long its delay is.
-  const asNew = jobs.map((job) => ({ ...job, saved: undefined, delayMs: job.dueAt === undefined ? 0 : 1 }));
-  const hasState = await intake.ensureStreams(api, asNew);
+  // A mover without the queue's definition has the default window. The stream has the app's.
+  const windowMs = moverWindowMs === 0 ? 0 : queue.dedupeWindowMs;
+  const arrivals = jobs.map(
+    (moved, at): Arrival => ({
+      moved,
+      // A reminder moves also where it can get no record, however long its delay is.
+      job: { ...moved, saved: undefined, delayMs: moved.dueAt === undefined ? 0 : 1 },
+      name: `${id}/${at}`,
+      dedupeWindowMs: options.keepIds ? windowMs : undefined,
+    }),
+  );
+  const hasState = await intake.ensureStreams(api, arrivals);
+  const refused = await refusedArrivals(tracking, api, arrivals);
+  const admitted = arrivals.filter((one) => !refused.has(one));
   const now = clock.latest(queue.now());
-  const entries = await allEnded(jobs.map((job, at) => prepare(queue, api, job, `${id}/${at}`, hasState)));
-  const older = await allEnded(jobs.map((job) => (job.dedupe ? results.entriesOf(api, job.id) : [])));
-  const arriving = jobs.map(async (job, at) => {
+  const entries = await allEnded(admitted.map((one) => prepare(queue, api, one, hasState)));
+  const older = await allEnded(
+    admitted.map(({ job }) => (job.dedupe ? results.entriesBesideWindow(api, job.id) : [])),
+  );
+  const arriving = admitted.map(async ({ moved: job, name }, at) => {
     const entry = entries[at];
-    const { stream, subject, headers } = placeOf(queue, job, `${id}/${at}`, now, entry !== undefined);
+    const { stream, subject, headers } = placeOf(queue, job, name, now, entry !== undefined);
     const all: HeaderList = entry
       ? [...headers, [HEADER.uid, entry.value.uid], [HEADER.turn, "0"]]
       : withFailures(headers, job.saved, queue.maxMessageBytes - byteLength(job.body));
@@ -59,22 +81,49 @@ export async function moveIn(
   });
   await allEnded(arriving);
   await allEnded<unknown>(jobs.map(({ key }) => key !== undefined && turns.advance(api, { key })));
-  return jobs.length;
+  return arrivals.filter((one) => refused.get(one) !== "duplicate").length;
+}
+
+/** Returns the jobs whose kept id is taken. A dead letter takes no id, and a group needs all its members. */
+async function refusedArrivals(
+  { queue, takenIds, results }: Tracking,
+  api: JetStreamApi,
+  arrivals: readonly Arrival[],
+): Promise<Map<Arrival, Refusal>> {
+  const asked = arrivals
+    .filter((one) => windowToKeep(queue.options, one) !== undefined)
+    .filter(({ moved }) => moved.diedAt === undefined && !(MEMBER_HEADER in moved.headers));
+  if (asked.length === 0) return new Map();
+  takenIds.expectRecords(api);
+  await queue.store.catchUp(api);
+  const refused = await takenIds.refusedAmong(api, asked);
+  const byId = Map.groupBy(asked, ({ job }) => job.id);
+  const checking = asked
+    .filter((one) => !refused.has(one))
+    .map(async (one) => {
+      const { id } = one.job;
+      if (byId.get(id)?.[0] !== one || (await results.keepId(api, await results.entriesOf(api, id))))
+        refused.set(one, (await takenIds.isRepeat(api, one)) ? "repeat" : "duplicate");
+    });
+  await allEnded(checking);
+  return refused;
 }
 
 /** Stores the data that must be there when a worker gets the job. Returns undefined for a plain job. */
 async function prepare(
   { store, options }: NatsQueueState,
   api: JetStreamApi,
-  job: MovedJob,
-  name: string,
+  arrival: Arrival,
   hasState: boolean,
 ): Promise<JobEntry | undefined> {
+  const { moved: job, name } = arrival;
+  const windowMs = windowToKeep(options, arrival);
   const { saved, signals, wait, key, unique } = job;
-  const isFindable = options.index || (hasState && job.dedupe && job.dueAt !== undefined);
+  const isFindable =
+    options.index || windowMs !== undefined || (hasState && job.dedupe && job.dueAt !== undefined);
   if (!isFindable && isPlainText(saved) && !(signals ?? wait ?? key ?? unique) && !hasTies(job))
     return undefined;
-  const first = untracked({ ...job, uid: newUid(hashOf(name), job.dedupe) });
+  const first = untracked({ ...job, uid: withKeptWindow(newUid(hashOf(name), job.dedupe), windowMs) });
   const awaited = job.diedAt === undefined ? wait?.names : undefined;
   const record: JobRecord = { ...first, saved, signals, awaited, children: wait?.children };
   return store.update<JobRecord>(api, jobRecordKey(record), (stored) => (stored ? undefined : record), null);

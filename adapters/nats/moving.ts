@@ -15,10 +15,12 @@ import type { JetStreamApi, StoredMessage } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import { MOVE_LEASE } from "./claim.ts";
 import { listContents } from "./contents.ts";
+import { freeIds } from "./freed_ids.ts";
 import { type Identity, identifyDelivered, identifyStored } from "./identity.ts";
 import { readLine } from "./keys/read_line.ts";
 import { peeked } from "./peeked.ts";
 import { isPaused, type NatsQueueState } from "./queue_state.ts";
+import { hasKeptId } from "./tracking/kept_ids.ts";
 import {
   ended,
   isTracked,
@@ -160,7 +162,13 @@ export class Moving {
           (record) => record && { ...ended(record, "done"), key: undefined },
         );
       if (hasRecords) await allEnded(batch.map(forget));
-      return remove(ending, count);
+      await remove(ending, count);
+      const kept = batch.map(({ identity }) => identity).filter(({ uid }) => hasKeptId(uid));
+      return freeIds(
+        this.#state,
+        ending,
+        kept.map(({ id, location }) => ({ id, messages: [location] })),
+      );
     };
     return { id: crypto.randomUUID(), jobs: batch.map(({ job }) => job), end };
   }

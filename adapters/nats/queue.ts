@@ -255,6 +255,6 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async moveIn(batch: MovedBatch): Promise<number> {
-    return moveIn(this.#parts.tracking, await this.#api("moveIn"), batch);
+    return moveIn(this.#parts.tracking, await this.#api("moveIn"), batch, this.#settings.dedupeWindowMs);
   }
 }

@@ -145,7 +145,7 @@ export const movingCases: readonly ConformanceCase[] = [
   {
     name: "move: an id keeps out others where its job is",
     needs: ["moveOut", "dedupe", "lastingIds"],
-    async run({ queue, open }) {
+    async run({ queue, open, broker }) {
       const { queue: target } = await open();
       const own = job("own", { dedupe: true });
       await put(target, job("taken", { dedupe: true }));
@@ -153,6 +153,8 @@ export const movingCases: readonly ConformanceCase[] = [
       const batch = (await queue.moveOut!(9)) as MovedBatch;
       same(await target.moveIn!(batch), 1, "how many arrive");
       same((await put(target, own))[0]?.duplicate, true, "a duplicate at the target");
+      // Without `fenced`, the job returns to its source if the mover dies before this call.
+      if (!broker.capabilities.has("fenced")) await queue.moveOut!(0, batch.id);
       same((await put(queue, own))[0]?.duplicate, false, "a new job at the source");
       same(ids(await drain(target)), ["taken", "own"], "what runs");
       same((await put(target, own))[0]?.duplicate, true, "a duplicate after its end");

@@ -153,7 +153,8 @@ export class Groups {
           receipts,
         },
       );
-      for (const id of cancelledIds) await this.#results.forget(api, await this.#results.entriesOf(api, id));
+      for (const id of cancelledIds)
+        await this.#results.forget(api, await this.#results.entriesBesideWindow(api, id));
       return changed;
     };
     const entry = await store.update(api, key, change, known);

@@ -12,12 +12,14 @@ import { hasOwnId, identifyStored, type Location } from "../identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { UniqueIds } from "../unique/unique_ids.ts";
 import type { Groups } from "./groups.ts";
+import { hasKeptId } from "./kept_ids.ts";
 import { isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
 import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
 
-export const USE_INDEX = "Enqueue such jobs with the NATS option index: true, or ?index=true in the address";
+export const USE_INDEX =
+  "Enqueue such jobs with the NATS option index: true, or ?index=true in the address. For jobs with an id of your own, keepIds is enough";
 
 const ALL: readonly JobState[] = [...UNFINISHED, "dead", "done"];
 const FEW_RECORDS = 8;
@@ -120,8 +122,8 @@ export class Lookup {
     const uids = [...entries.map(({ value }) => value).filter(isTracked), ...(kept ? [kept] : [])].map(
       ({ uid }) => uid,
     );
-    const { index } = this.#queue.options;
-    const isOnlyJob = uids.some((uid) => index || !hasOwnId(uid));
+    const { index, keepIds } = this.#queue.options;
+    const isOnlyJob = uids.some((uid) => index || !hasOwnId(uid) || (keepIds && hasKeptId(uid)));
     let isCertain = true;
     const scanned = async (scan: Scan, among: readonly JobState[]): Promise<FoundNatsJob | undefined> => {
       if (isOnlyJob || !among.some((state) => states.includes(state))) return undefined;

@@ -44,7 +44,7 @@ export class TakenIds {
     return this.#known.hasRecords;
   }
 
-  /** Call before an enqueue with `unique` or a window of 0. The server does not remember such ids. */
+  /** Call before an enqueue with `unique`, `keepIds` or a window of 0. The server may not remember such ids. */
   expectRecords({ session }: JetStreamApi): void {
     this.#known = { session, at: this.#queue.now(), hasRecords: true };
   }
