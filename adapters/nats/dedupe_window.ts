@@ -100,6 +100,8 @@ export class DedupeWindow {
     // A failed read must not fail an enqueue that has stored its jobs.
     const [results] = await Promise.all([enqueuing, this.#refresh(requestTimeoutMs).catch(() => {})]);
     const storedMs = queue.dedupeWindowMs;
+    // A kept id has its own window, as long as its job's record lasts. See `freeIfPastWindow`.
+    if (queue.options.keepIds && storedMs <= DEFAULT_WINDOW_MS) return results;
     if (storedMs < wantedMs && !queue.options.keepIds) {
       const fix = "Give the queue's workers and producers the same dedupeWindow";
       this.#warn(storedMs, wantedMs, `A worker has lowered it, so a duplicate can run. ${fix}`);

@@ -35,7 +35,7 @@ export function hasKeptId(uid: string): boolean {
 }
 
 /** Returns how long a job's id stays taken after its end. Its verdict may ask for more than the window. */
-export function keptIdMs(uid: string, askedMs: number | undefined): number | undefined {
+export function keptIdMs(uid: string, askedMs?: number): number | undefined {
   const windowMs = Number(uid.split(BEFORE_WINDOW)[1]);
   return windowMs > (askedMs ?? 0) ? windowMs : askedMs;
 }

@@ -8,12 +8,13 @@ import type { JetStreamApi } from "../api.ts";
 import { getMessage } from "../batched.ts";
 import type { OutgoingJob } from "../enqueue.ts";
 import { readEnvelope } from "../envelope.ts";
-import { freeIds } from "../freed_ids.ts";
+import { freedMessageId, freeIds } from "../freed_ids.ts";
 import { hasOwnId, identifyStored, isUidOf } from "../identity.ts";
 import { toToken } from "../names.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { NatsSession } from "../session.ts";
-import { hasEnded, isTracked, JOB, type JobRecord, jobRecordKey } from "./record.ts";
+import { hasKeptId, keptIdMs } from "./kept_ids.ts";
+import { hasEnded, isTracked, JOB, type JobRecord, jobRecordKey, trailOf } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 
 /** Older servers read the whole stream to find a subject with a wildcard. */
@@ -102,6 +103,26 @@ export class TakenIds {
     if ((stored && !(entry && hasEnded(entry.value))) || (await this.#hasLiveJob(api, one))) return false;
     await freeIds(this.#queue, api, [{ id: one.job.id, messages: [{ stream: names.jobs, sequence }] }]);
     return true;
+  }
+
+  /**
+   * Frees a kept id whose window is over, but which the stream's longer window still holds for the message with
+   * this sequence. Returns the next message id, or undefined if no record shows such an end.
+   */
+  async freeIfPastWindow(api: JetStreamApi, id: string, sequence: number): Promise<string | undefined> {
+    const queue = this.#queue;
+    const stream = queue.names.jobs;
+    for await (const page of queue.store.pages<JobRecord>(api, jobRecordKey({ id, uid: "*" })))
+      for (const { value, storedAt } of page) {
+        if (!hasKeptId(value.uid) || (value.state !== "done" && value.state !== "dead")) continue;
+        if (!trailOf(value).some((one) => one.stream === stream && one.sequence >= sequence)) continue;
+        const windowMs = keptIdMs(value.uid) ?? 0;
+        if (windowMs >= queue.dedupeWindowMs) continue;
+        if (windowMs > 0 && storedAt + windowMs > (await queue.serverNow(api))) continue;
+        await freeIds(queue, api, [{ id, messages: [{ stream, sequence }] }]);
+        return freedMessageId(queue, api, id, sequence);
+      }
+    return undefined;
   }
 
   /** The job's own record counts once it has left its first message, so that a repeat adds nothing. */
