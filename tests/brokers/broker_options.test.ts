@@ -203,6 +203,7 @@ const NUMBERS: readonly (readonly [string, object, string])[] = [
     { ...REDIS, verifyEveryMs: 0 },
     "Invalid verifyEveryMs 0 to use the Redis broker: expected a whole number, 1 or more",
   ],
+  ["nats", { ...NATS, keepIds: "true" }, "Invalid keepIds (a string)"],
   ["nats", { ...NATS, connectTimeoutMs: "5" }, "Invalid connectTimeoutMs (a string)"],
   [
     "nats",

@@ -4,6 +4,7 @@
  * @module
  */
 import { NatsLink } from "../../adapters/nats/link.ts";
+import { PAUSED_TAIL } from "../../adapters/nats/names.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
 import { QueueParts } from "../../adapters/nats/queue.ts";
 import { NatsQueueState } from "../../adapters/nats/queue_state.ts";
@@ -31,6 +32,37 @@ export async function sweep({ server }: NatsFixture, queue: string, ageMs = 0): 
     await parts.tracking.sweeper.sweep(api, ageMs);
   }
   await link.close();
+}
+
+/** Opens a socket to which the messages that are stored by now seem a year old. */
+export function aged(url: string): WebSocket {
+  const [socket, now] = [new WebSocket(url), Date.now()];
+  socket.addEventListener("message", ({ data }) => {
+    const bytes = Buffer.from(data);
+    for (const { 0: time, index } of bytes.toString("latin1").matchAll(/(?<="time":")[^"]+Z/g))
+      if (Date.parse(time) <= now) bytes.write(String(Number(time.slice(0, 4)) - 1), index);
+  });
+  return socket;
+}
+
+/** Makes the server forget the ids of a queue's messages, as it does after the stream's window. */
+export async function forgetMessageIds({ operator }: NatsFixture, queue: string): Promise<void> {
+  const { config } = await operator.api<{ config: object }>(`STREAM.INFO.EDDY_JOBS_${queue}`);
+  const isRemembered = async (): Promise<boolean> => {
+    const resume = await operator.nc
+      .jetstream()
+      .publish(`eddy.jobs.${queue}${PAUSED_TAIL}`, "0", { msgID: "last" });
+    return resume.duplicate;
+  };
+  await isRemembered();
+  let windowNs = 100_000_000;
+  await until("the server has forgotten the last id", async () => {
+    // Each change starts the server's purge, which may still see the window before it.
+    windowNs += 1;
+    await operator.api(`STREAM.UPDATE.EDDY_JOBS_${queue}`, { ...config, duplicate_window: windowNs });
+    return !(await isRemembered());
+  });
+  await operator.api(`STREAM.UPDATE.EDDY_JOBS_${queue}`, config);
 }
 
 /** A client whose messages stop arriving after a number of writes. */

@@ -2,21 +2,16 @@
 import { describe, expect, test } from "bun:test";
 import { queue } from "../../../runtimes/app/mod.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
-import { kindsIn } from "../../support/nats_state.ts";
+import { aged, kindsIn } from "../../support/nats_state.ts";
 import { sized } from "../../support/sized.ts";
 import { appOn } from "./keys/apps.ts";
 
 /** A socket to a server 30 ms away. The messages that are stored by now seem a year old. */
 function laterAndAway(url) {
-  const [socket, now] = [new WebSocket(url), Date.now()];
+  const socket = aged(url);
   const send = socket.send.bind(socket);
   socket.send = (data) =>
     void setTimeout((frame) => socket.readyState === WebSocket.OPEN && send(frame), 30, data.slice());
-  socket.addEventListener("message", ({ data }) => {
-    const bytes = Buffer.from(data);
-    for (const { 0: time, index } of bytes.toString("latin1").matchAll(/(?<="time":")[^"]+Z/g))
-      if (Date.parse(time) <= now) bytes.write(String(Number(time.slice(0, 4)) - 1), index);
-  });
   return socket;
 }
 
