@@ -148,8 +148,9 @@ export class TakenIds {
       for (const entry of page) {
         const keeper = !(job.unique && entry.value.unique) && (await this.keeperOf(api, entry));
         if (!keeper) continue;
-        // The job still has its first message, so its enqueue may have stopped halfway.
-        if (keeper.request === name) return undefined;
+        // The job still has its first message, so its enqueue may have stopped halfway. A job with a kept id
+        // is not published again, because the server may have forgotten that id.
+        if (keeper.request === name && !hasKeptId(entry.value.uid)) return undefined;
         return isUidOf(entry.value.uid, name) ? "repeat" : "duplicate";
       }
     }
