@@ -45,7 +45,7 @@ export class TakenIds {
     return this.#known.hasRecords;
   }
 
-  /** Call before an enqueue with `unique`, `keepIds` or a window of 0. The server may not remember such ids. */
+  /** Call before an enqueue with `unique`, `keepIds` or a window of 0. The server may forget such ids. */
   expectRecords({ session }: JetStreamApi): void {
     this.#known = { session, at: this.#queue.now(), hasRecords: true };
   }
@@ -106,7 +106,7 @@ export class TakenIds {
   }
 
   /**
-   * Frees a kept id whose window is over, but which the stream's longer window still holds for the message with
+   * Frees a kept id whose window is over, but which the stream still remembers for the message with
    * this sequence. Returns the next message id, or undefined if no record shows such an end.
    */
   async freeIfPastWindow(api: JetStreamApi, id: string, sequence: number): Promise<string | undefined> {
