@@ -8,6 +8,8 @@ import type { ClaimReply, ClaimRequest, RenewResult } from "../../src/broker.ts"
 import { Chain, ignoreRejection } from "../kit/core.ts";
 import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
 import { NatsClaim } from "./claim.ts";
+import { KeyGate } from "./keys/gate.ts";
+import { applyLoosenedRate } from "./keys/loosened_rate.ts";
 import { KeyStock } from "./keys/stock.ts";
 import type { HeldDelivery, NatsLease } from "./leases.ts";
 import { type PulledJob, receivedDeliveries, storedMs } from "./message.ts";
@@ -130,6 +132,7 @@ export class NatsClaims {
   async #run(claim: NatsClaim): Promise<ClaimReply> {
     const { earlier, messages, timeoutMs } = claim;
     try {
+      const hasLateKeys = this.#queue.throttle.ledger.value?.loosened?.from && (await this.#loosen(claim));
       let { refilling } = this.#stock;
       let failure = await this.#collect(claim);
       // The stock has run out. An empty reply would end a drain.
@@ -144,11 +147,17 @@ export class NatsClaims {
         failure = await this.#collect(claim);
       // Messages that arrived before an error are still delivered.
       if (failure !== undefined && earlier.length + messages.length === 0) throw await this.#remade(failure);
+      if (hasLateKeys) claim.isCatchingUp = true;
       return this.#hold(claim);
     } finally {
       this.#inFlight.delete(claim);
       if (this.#queue.places.hasAny) ignoreRejection(this.#freePlaces(timeoutMs));
     }
+  }
+
+  /** Returns true if more keys wait for an earlier rate. Never rejects: the next claim tries again. */
+  async #loosen({ isMove, timeoutMs }: NatsClaim): Promise<boolean> {
+    return !isMove && applyLoosenedRate(this.#queue, this.#tracking.turns, timeoutMs).catch(() => false);
   }
 
   /** Collects a round of messages that are not stale. Returns the error that ended it, if one did. */
@@ -176,10 +185,8 @@ export class NatsClaims {
 
   #mayHaveKeys({ isMove, messages, earlier, isPaused, request }: NatsClaim): boolean {
     if (isMove || isPaused || request.signal?.aborted) return false;
-    const { mayHaveLines, throttle } = this.#queue;
-    if (earlier.length + messages.length === 0) return mayHaveLines;
-    const { ordered, running } = throttle.ledger.value?.perKey ?? {};
-    return !ordered && running !== 1 && messages.some(({ key }) => key !== undefined);
+    if (earlier.length + messages.length === 0) return this.#queue.mayHaveLines;
+    return messages.some(({ key, isKeyFull }) => key !== undefined && !isKeyFull);
   }
 
   /**
@@ -190,6 +197,12 @@ export class NatsClaims {
     const { turns, queue } = this.#tracking;
     const { messages, timeoutMs } = claim;
     const room = queue.now() < fillsUntil ? claim.room : 0;
+    if (messages.some(({ nextOfKeyAt }) => nextOfKeyAt !== undefined)) {
+      // A start that was counted must not wait, or the key's next one would follow too closely.
+      void this.#stock.refill(claim, claim.isFull ? 0 : room);
+      claim.isFull ||= messages.some(({ key, nextOfKeyAt }) => key !== undefined && !nextOfKeyAt);
+      return false;
+    }
     const stock = messages.length > 0 && (await this.#stock.refill(claim, claim.isFull ? 0 : room));
     const hasMore = stock ? stock === "ready" : await turns.repair(timeoutMs).catch(() => false);
     claim.isFull ||= hasMore || stock === "beside";
@@ -201,8 +214,8 @@ export class NatsClaims {
   }
 
   /**
-   * Takes over the records of a claim's jobs. Leaves out the messages that are stale, and those whose record
-   * cannot be had now. Returns the reason for the latter.
+   * Takes over the records of a claim's jobs. Leaves out the messages that are stale, those that their
+   * keys keep back, and those whose record cannot be had now. Returns the reason for the last.
    */
   async #dropStale(claim: NatsClaim): Promise<unknown> {
     const queue = this.#queue;
@@ -210,15 +223,34 @@ export class NatsClaims {
     const open = messages.filter((message) => this.#isUnchecked(message, queue.now()));
     if (open.length === 0) return undefined;
     const connecting = queue.api("claim", timeoutMs);
+    const hasKeys = !claim.isMove && open.some(({ envelope }) => envelope.turn !== undefined);
+    const gate = hasKeys && (await connecting.then((api) => new KeyGate(queue, api, open)).catch(() => {}));
     const results = await Promise.allSettled(
       open.map(async (message) => this.#tracking.holding.admit(await connecting, message)),
     );
     const dropped = open.filter(({ isAdmitted }) => !isAdmitted);
-    for (const message of dropped) messages.splice(messages.indexOf(message), 1);
-    claim.isFull ||= dropped.length > 0;
     // This acks the stale ones.
-    this.#release(dropped);
-    return results.find((result) => result.status === "rejected")?.reason;
+    this.#release(takeOut(claim, dropped));
+    const keyed = open.filter(({ isAdmitted, key }) => isAdmitted && key !== undefined);
+    const failure = gate && keyed.length > 0 ? await this.#passGate(claim, gate, keyed) : undefined;
+    return failure ?? results.find((result) => result.status === "rejected")?.reason;
+  }
+
+  /** Leaves out the messages that their keys' limits keep back. After an error, which it returns, that is all. */
+  async #passGate(claim: NatsClaim, gate: KeyGate, keyed: readonly PulledJob[]): Promise<unknown> {
+    try {
+      const waiting = takeOut(claim, await gate.check(keyed));
+      // The claim's reply has to say when they are due. A failed release goes on in the background.
+      if (waiting.length > 0)
+        await this.#settling
+          .release(this.#holdUnwanted(waiting), "claim", claim.timeoutMs / 4)
+          .catch(() => {});
+      this.#release(takeOut(claim, await gate.count()));
+      return undefined;
+    } catch (error) {
+      this.#release(takeOut(claim, keyed));
+      return error;
+    }
   }
 
   /** True if the message may be stale. If this worker holds it, it only replaces that delivery. */
@@ -277,7 +309,7 @@ export class NatsClaims {
     const { deliveries } = this.#lease(leaseId, sentAt + queue.leaseMs, messages, now);
     if (deliveries.length >= max) return { deliveries };
     if (isCatchingUp) return { deliveries, nextDueMs: 0, isCatchingUp };
-    return { deliveries, nextDueMs: isFull ? 0 : (limitedMs ?? this.#nextDueMs(now)) };
+    return { deliveries, nextDueMs: isFull ? 0 : (limitedMs ?? this.#nextDueMs(messages, now)) };
   }
 
   #lease(id: string, deadline: number, messages: readonly PulledJob[], now: number): NatsLease {
@@ -290,10 +322,11 @@ export class NatsClaims {
     return leases.hold(id, deadline, messages, now);
   }
 
-  #nextDueMs(now: number): number | undefined {
+  #nextDueMs(messages: readonly PulledJob[], now: number): number | undefined {
     const { delayed, clock, paused } = this.#queue;
-    if (paused || delayed.nextDueAt === Number.POSITIVE_INFINITY || clock.isStale(now)) return undefined;
-    return Math.max(0, Math.ceil(clock.surelyAt(delayed.nextDueAt) - now));
+    const dueAt = messages.reduce((at, one) => Math.min(at, one.nextOfKeyAt || at), delayed.nextDueAt);
+    if (paused || dueAt === Number.POSITIVE_INFINITY || clock.isStale(now)) return undefined;
+    return Math.max(0, Math.ceil(clock.surelyAt(dueAt) - now));
   }
 
   /**
@@ -301,14 +334,25 @@ export class NatsClaims {
    * after a lease.
    */
   #release(messages: readonly PulledJob[]): void {
-    if (messages.length === 0) return;
+    if (messages.length > 0) this.#settling.releaseLater(this.#holdUnwanted(messages));
+  }
+
+  #holdUnwanted(messages: readonly PulledJob[]): readonly HeldDelivery[] {
     const queue = this.#queue;
     const now = queue.now();
     this.#unwanted += 1;
     // Workers never use this id.
-    const lease = this.#lease(`unwanted ${this.#unwanted}`, now + queue.leaseMs, messages, now);
-    this.#settling.releaseLater(lease.held);
+    return this.#lease(`unwanted ${this.#unwanted}`, now + queue.leaseMs, messages, now).held;
   }
+}
+
+/** Removes messages from a claim's round. Returns those that it had. */
+function takeOut(claim: NatsClaim, some: readonly PulledJob[]): PulledJob[] {
+  const { messages } = claim;
+  const found = some.filter((message) => messages.includes(message));
+  for (const message of found) messages.splice(messages.indexOf(message), 1);
+  claim.isFull ||= found.length > 0;
+  return found;
 }
 
 /**

@@ -6,6 +6,7 @@
 import type { Verdict } from "../../src/broker.ts";
 import { BrokerError, byteLength } from "../kit/core.ts";
 import type { JetStreamApi, StoredMessage } from "./api.ts";
+import { PACED } from "./delayed/subjects.ts";
 import { asciiJson, HEADER, type HeaderList, headerBytes, ownHeaders, savedHeaders } from "./envelope.ts";
 import { identifyDelivered, type Location } from "./identity.ts";
 import type { HeldDelivery } from "./leases.ts";
@@ -86,14 +87,19 @@ function placeFor(
     subject: names.subject + tail,
     headers,
   });
+  const unique = `m${message.info.streamSequence}-${message.info.delivered}-${kind}`;
   switch (verdict.kind) {
-    case "release":
-      return inJobs(
-        returnedTail(level),
-        [HEADER.place, placeInLevel(message)],
+    case "release": {
+      const { waitsFor } = message;
+      const kept: HeaderList = [
         [HEADER.attempts, String(attempt - 1)],
         ...(suspect ? ([[HEADER.suspect, "1"]] as const) : []),
-      );
+      ];
+      if (waitsFor === undefined)
+        return inJobs(returnedTail(level), [HEADER.place, placeInLevel(message)], ...kept);
+      if (waitsFor === "turn") return inJobs(lineTail(key), [HEADER.priority, priority], ...kept);
+      return inJobs(queue.laterTail({ dueAt: waitsFor, level }, PACED + unique, true), ...kept);
+    }
     case "dead":
       return {
         stream: names.dead,
@@ -110,7 +116,6 @@ function placeFor(
       if (!(delayMs > 0) && key !== undefined && !verdict.keepsTurn)
         return inJobs(lineTail(key), attempts, [HEADER.priority, priority]);
       if (!(delayMs > 0)) return inJobs(levelTail(level), attempts);
-      const unique = `m${message.info.streamSequence}-${message.info.delivered}-${kind}`;
       const dueAt = clock.latest(queue.now()) + delayMs;
       return inJobs(queue.laterTail({ dueAt, level }, unique, isTracked), attempts, [
         HEADER.delay,

@@ -34,6 +34,14 @@ export interface PulledJob {
   isExpired?: true;
   /** From its record. A worker of 0.6.0 drops the header when it copies a job. */
   key?: string | undefined;
+  /** From its record. True if `runNow` has ended its wait for its key's rate. */
+  isForced?: boolean;
+  /** Set if its key's limits keep it back. A release then sends it to its line, or delays it until this time. */
+  waitsFor?: "turn" | number;
+  /** True if its key has given out all its turns, so that only a verdict makes the next job ready. */
+  isKeyFull?: boolean;
+  /** Set if it counts for its key's rate: when the key's next job comes due, on the server's clock. */
+  nextOfKeyAt?: number;
   /** Set by its key's refill. Call for its verdict. Resolves with how many jobs an ack has to make ready. */
   endTurn?: (hasRun: boolean) => Promise<number>;
   saved?: string | undefined;

@@ -17,6 +17,7 @@ import { MOVE_LEASE } from "./claim.ts";
 import { listContents } from "./contents.ts";
 import { freeIds } from "./freed_ids.ts";
 import { type Identity, identifyDelivered, identifyStored } from "./identity.ts";
+import { readPaced } from "./keys/line.ts";
 import { readLine } from "./keys/read_line.ts";
 import { peeked } from "./peeked.ts";
 import { isPaused, type NatsQueueState } from "./queue_state.ts";
@@ -109,7 +110,8 @@ export class Moving {
   async #parked(api: JetStreamApi, limit: number): Promise<Open | undefined> {
     const { names } = this.#state;
     const waiting = await readLine(names, api, undefined, 1, limit);
-    if (waiting.length > 0) return this.#ofStored(api, names.jobs, waiting);
+    const paced = await readPaced(this.#state, api, waiting);
+    if (waiting.length > 0) return this.#ofStored(api, names.jobs, [...paced, ...waiting].slice(0, limit));
     const { later } = await listContents(this.#state, api, Infinity);
     const delayed = await api.newest(
       names.jobs,
@@ -129,7 +131,7 @@ export class Moving {
       const { state: _, ...job } = peeked(
         this.#state,
         stored,
-        identity.location.isInLine ? "ready" : identity.location.state,
+        identity.location.isInLine || identity.location.isPaced ? "ready" : identity.location.state,
       );
       return { job: { ...job, dedupe: true }, identity };
     });

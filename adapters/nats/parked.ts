@@ -50,6 +50,7 @@ export function readyCopy(
       [HEADER.attempts, String(subject === names.deadSubject ? 0 : envelope.attemptsBefore)],
       ...(turn === undefined ? savedHeaders(envelope.saved) : ([[HEADER.turn, String(turn)]] as const)),
       ...(line ? ([[HEADER.priority, priorityOf(level)]] as const) : []),
+      ...(envelope.suspect ? ([[HEADER.suspect, "1"]] as const) : []),
       ...ownHeaders(envelope),
     ]),
   };

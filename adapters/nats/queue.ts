@@ -9,6 +9,8 @@ import type {
   GroupQuery,
   JobListener,
   JobState,
+  KeyLimit,
+  LimitedKey,
   MovedBatch,
   NewJob,
   PeekedJob,
@@ -31,7 +33,8 @@ import type { JetStreamApi } from "./api.ts";
 import { NatsClaims } from "./claims.ts";
 import { readDrainNote } from "./drain_note.ts";
 import { findFull } from "./full/diagnosis.ts";
-import { checkRules } from "./limits/throttle.ts";
+import { listKeyLimits, writeKeyLimit } from "./keys/key_limits.ts";
+import { checkRunningPerKey } from "./limits/throttle.ts";
 import { moveIn } from "./move_in.ts";
 import { Moving } from "./moving.ts";
 import { Provisioning } from "./provisioning.ts";
@@ -76,7 +79,7 @@ export class NatsQueue implements BrokerQueue {
   readonly #moving: Moving;
 
   constructor(name: string, settings: QueueSettings, parts: QueueParts) {
-    checkRules(name, settings.rules ?? {});
+    checkRunningPerKey(`open queue ${name}`, "limits.perKey.running", settings.rules?.perKey?.running);
     this.name = name;
     this.#settings = settings;
     this.#parts = parts;
@@ -238,6 +241,19 @@ export class NatsQueue implements BrokerQueue {
 
   async changeGroup(change: GroupChange): Promise<boolean> {
     return this.#parts.tracking.groups.send(await this.#api("changeGroup"), { ...change, queue: this.name });
+  }
+
+  async limitKey(key: string, limit?: KeyLimit): Promise<boolean> {
+    checkRunningPerKey(`limit a key of queue ${this.name}`, "running", limit?.running);
+    const { queue, provisioning, tracking } = this.#parts;
+    const api = await this.#api("limitKey");
+    if (!(await provisioning.withStreams(() => writeKeyLimit(queue, api, key, limit)))) return false;
+    await tracking.turns.advance(api, { key, count: 1 });
+    return true;
+  }
+
+  async limitedKeys(): Promise<readonly LimitedKey[]> {
+    return listKeyLimits(this.#parts.queue, await this.#api("limitedKeys"));
   }
 
   async pause(forMs?: number): Promise<void> {

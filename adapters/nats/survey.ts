@@ -54,6 +54,7 @@ async function outlookOf(
   // A worker creates the consumers and adds missing subjects. A source is in another stream.
   const needsWorker = consumers.length === 0 || (!queue.hasNewSubjects && queue.subjectCount > FEW_SUBJECTS);
   if (needsWorker || queue.source !== undefined || ledger?.pause !== undefined) return BUSY;
+  if (ledger?.loosened?.from !== undefined) return BUSY;
   if (consumers.some((one) => one.num_pending + one.num_ack_pending > 0)) return BUSY;
 
   const { messages, subjects = {} } = info.state;

@@ -44,6 +44,13 @@ export function parseLater(subject: string): DueTime | undefined {
   return match === null ? undefined : { dueAt: Number(match[1]), level: levelOf(match[2] as Priority) };
 }
 
+/** Begins `unique` for a job that waits for its key's rate. */
+export const PACED = "paced=";
+
+export function isPacedSubject(subject: string): boolean {
+  return subject.startsWith(PACED, subject.lastIndexOf(".") + 1);
+}
+
 /** Returns the first digits of the periods that together cover all times before this one. */
 export function periodsBefore(time: number): string[][] {
   return digitsOf(time).flatMap((digit, at, digits) =>

@@ -6,10 +6,12 @@
 import { levelOf } from "../../kit/levels.ts";
 import { isUrgent } from "../../kit/messages.ts";
 import type { JetStreamApi, StoredMessage } from "../api.ts";
-import { allEnded, MAX_READS, publishMessage, removeMessage } from "../batched.ts";
+import { allEnded, getMessage, MAX_READS, publishMessage, removeMessage } from "../batched.ts";
 import { FEW_SUBJECTS, type StreamContents } from "../contents.ts";
+import { PACED, parseLater } from "../delayed/subjects.ts";
 import { priorityIn, readEnvelope } from "../envelope.ts";
 import { identifyStored, isSameLocation, locationOf } from "../identity.ts";
+import { needsGate } from "../limits/ledger.ts";
 import { keyOfLine, lineTail } from "../names.ts";
 import { readyCopy } from "../parked.ts";
 import type { NatsQueueState } from "../queue_state.ts";
@@ -17,6 +19,7 @@ import { guardsOthers } from "../skipped_jobs.ts";
 import type { StateEntry } from "../state/store.ts";
 import {
   arrived,
+  isPaced,
   isPending,
   type JobRecord,
   type JobRecordReader,
@@ -26,6 +29,7 @@ import {
 import { readLine } from "./read_line.ts";
 import { mayBeLarge, type ReadyRecords } from "./ready_records.ts";
 import { noteStopping } from "./stopping.ts";
+import { type KeyTurn, turnsKey } from "./turn.ts";
 
 /** How many keys one repair looks at. */
 const SAMPLE = 8;
@@ -34,6 +38,8 @@ export interface WaitingJob {
   readonly stored: StoredMessage;
   /** Undefined if its producer has not written its record yet. */
   readonly entry: StateEntry<JobRecord> | undefined;
+  /** Set if its key has a rate: until when it waits among the delayed jobs, or 0. */
+  readonly dueAt: number | undefined;
 }
 
 interface LineView {
@@ -86,25 +92,36 @@ export async function firstInLine(
   return found.slice(0, Math.max(0, count));
 }
 
-/** Makes a job ready that has got its turn. A worker that is faster takes the copy into the record itself. */
+/**
+ * Makes a job ready that has got its turn, or delays it for its key's rate. Also takes a job that is delayed
+ * for too long. A worker that is faster takes the copy into the record itself.
+ */
 export async function leaveLine(
   queue: NatsQueueState,
   api: JetStreamApi,
-  { stored, entry }: WaitingJob,
+  { stored, entry, dueAt }: WaitingJob,
   readyRecords: ReadyRecords,
 ): Promise<void> {
   const { names, store, throttle } = queue;
   const identity = identifyStored(names, stored);
   const turn = (identity.turn ?? 0) + 1;
-  const passesRate = throttle.ledger.value?.rate !== undefined && isUrgent(entry?.value.signals);
-  const urgent = passesRate ? levelOf(priorityIn(readEnvelope(stored.headers))) : undefined;
-  const copy = readyCopy(names, stored, { turn, urgent });
-  const copying = publishMessage(api, copy).then(({ sequence }) => locationOf(names, copy.subject, sequence));
+  const level = parseLater(stored.subject)?.level ?? levelOf(priorityIn(readEnvelope(stored.headers)));
+  const passesRate = isUrgent(entry?.value.signals);
+  const urgent = passesRate && throttle.ledger.value?.rate !== undefined ? level : undefined;
+  const copy = { ...readyCopy(names, stored, { turn, urgent }) };
+  if (dueAt) copy.subject = names.subject + queue.laterTail({ dueAt, level }, PACED + stored.sequence, true);
+  const copying = publishMessage(api, copy).then(async ({ sequence, duplicate }) => {
+    // Another client may have chosen another time.
+    if (duplicate && dueAt !== undefined)
+      copy.subject = (await getMessage(api, names.jobs, { seq: sequence }))?.subject ?? copy.subject;
+    return locationOf(names, copy.subject, sequence);
+  });
   const writing = copying.then((location) => {
+    queue.delayed.remove(stored.subject);
     queue.stored(copy.subject);
     const left = (known: JobRecord | undefined): JobRecord | undefined => {
       const record = withMessage(known, identity);
-      return record && { ...arrived(record, location), state: "ready", turn, isInTurn: true };
+      return record && { ...arrived(record, location), state: location.state, turn, isInTurn: true };
     };
     return store.update(api, jobRecordKey(identity), left, entry ?? null);
   });
@@ -119,6 +136,25 @@ export async function leaveLine(
   // An urgent job leaves from anywhere in its line.
   if (!(passesRate && (await guardsOthers(queue, api, stored))))
     await removeMessage(api, names.jobs, stored.sequence);
+}
+
+/** Returns the jobs that have left the lines of these messages, and wait for their key's rate. */
+export async function readPaced(
+  { store, names, throttle }: NatsQueueState,
+  api: JetStreamApi,
+  inLines: readonly StoredMessage[],
+): Promise<StoredMessage[]> {
+  if (!needsGate(throttle.ledger.value)) return [];
+  const keys = new Set(inLines.flatMap(({ subject }) => keyOfLine(subject) ?? []));
+  const entries = await allEnded([...keys].map((key) => store.read<KeyTurn[]>(api, turnsKey(key))));
+  const reading = entries
+    .flatMap((entry) => entry?.value ?? [])
+    .map(async ({ job }) => {
+      const record = (await store.read<JobRecord>(api, job))?.value;
+      if (!record?.message || !isPaced(record)) return [];
+      return (await getMessage(api, names.jobs, { seq: record.message.sequence })) ?? [];
+    });
+  return (await allEnded(reading)).flat();
 }
 
 /** Returns the key that has waited longest, and a few others by chance. */

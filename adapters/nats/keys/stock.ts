@@ -62,7 +62,8 @@ export class KeyStock {
    * @returns `beside` at once if the claim should not wait. Otherwise whether the keys have ready jobs.
    */
   async refill(claim: NatsClaim, missing: number): Promise<"beside" | "ready" | "empty"> {
-    const { messages, timeoutMs } = claim;
+    const { timeoutMs } = claim;
+    const messages = claim.messages.filter(({ isKeyFull }) => !isKeyFull);
     const keys = new Set(messages.flatMap(({ key }) => key ?? []));
     const tripMs = messages[0]?.session?.roundTripMs ?? 0;
     const isFar = tripMs >= NEARBY_MS && claim.request.jobsPerSecond !== undefined;
@@ -90,7 +91,8 @@ export class KeyStock {
     void refill.then(() => this.#newest.get(key) === message && this.#newest.delete(key));
     message.endTurn = async (hasRun) => {
       if (hasRun) this.#backlogs.ended(key, claimedAt, queue.now());
-      if (queue.throttle.ledger.value?.perKey?.running) return Math.max(1, Math.floor(share));
+      const { perKey, hasKeyLimits } = queue.throttle.ledger.value ?? {};
+      if (perKey?.running || hasKeyLimits) return Math.max(1, Math.floor(share));
       // If the worker dies, the redelivery of the newer job advances the key.
       if ((this.#newest.get(key) ?? message) !== message) return 0;
       return (await refill).get(key)?.needsAck === false ? 0 : 1;

@@ -3,7 +3,14 @@
  *
  * @module
  */
+import type { KeyRules } from "../../../src/broker.ts";
+import { toToken } from "../names.ts";
 import { hasEnded, type JobRecord, jobRecordKey } from "../tracking/record.ts";
+
+/** The first token of a key's entry. */
+export const KEY = "key";
+/** A key whose limit is this low fills all its turns at once, so its claims need not advance it. */
+export const FEW_TURNS = 4;
 
 export interface KeyTurn {
   /** The key of the job's record. */
@@ -15,6 +22,14 @@ export interface KeyTurn {
 
 /** A `delayed` job keeps its turn, and so holds up its key. */
 export type Stage = "inLine" | "ready" | "delayed" | "running" | "over";
+
+export function turnsKey(key: string): string {
+  return `${KEY}.${toToken(key)}`;
+}
+
+export function maxRunning({ ordered, running = Infinity }: KeyRules = {}): number {
+  return ordered ? 1 : running;
+}
 
 export function stageOf({ turn }: KeyTurn, record: JobRecord | undefined): Stage {
   if (record === undefined || (record.turn <= turn && !hasEnded(record))) return "inLine";

@@ -5,6 +5,7 @@
  * the state lists the key's jobs that have a turn. `advance` drops those whose records show that their turn is
  * over, and adds the first jobs of the line. It then copies these to the ready jobs. From there on they are
  * claimed, retried and cancelled like any other job. `stock.ts` decides how many of a key are ready at once.
+ * Under a rate, a key's next job is copied to the delayed jobs instead, and `gate.ts` counts its start.
  *
  * A crash cannot break this:
  *
@@ -16,38 +17,52 @@
  *
  * @module
  */
+
+import type { KeyRules } from "../../../src/broker.ts";
 import { BrokerError, fullJitter } from "../../kit/core.ts";
 import { isUrgent } from "../../kit/messages.ts";
-import { JetStreamApi } from "../api.ts";
+import { JetStreamApi, type StoredMessage } from "../api.ts";
 import { allEnded, batched, getMessage, MAX_READS } from "../batched.ts";
 import { StreamFullError } from "../full/refusal.ts";
 import { identifyStored } from "../identity.ts";
 import type { Ledger } from "../limits/ledger.ts";
-import { toToken } from "../names.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { sleepFor } from "../sleep.ts";
 import type { StoredEntry } from "../state/store.ts";
 import {
   hasEnded,
+  isPaced,
   isPending,
   type JobRecord,
   type JobRecordReader,
   jobRecordKey,
 } from "../tracking/record.ts";
+import { readKeyRules } from "./key_limits.ts";
+import { pacedUntil, readNextStart } from "./last_start.ts";
 import { firstInLine, leaveLine, someWaitingKeys, type WaitingJob } from "./line.ts";
 import { readLine } from "./read_line.ts";
 import { mayBeLarge, ReadyRecords } from "./ready_records.ts";
-import { type KeyTurn, type Stage, stageOf, turnOf, withOthers } from "./turn.ts";
-
-/** The first token of a key's entry. */
-export const KEY = "key";
+import {
+  FEW_TURNS,
+  type KeyTurn,
+  maxRunning,
+  type Stage,
+  stageOf,
+  turnOf,
+  turnsKey,
+  withOthers,
+} from "./turn.ts";
 
 /** The pause between two repairs that find nothing, in milliseconds. */
 const REPAIR_EVERY_MS = 5_000;
 /** A message counts as lost only after this many milliseconds, because a new leader may not show it at once. */
 const LOST_AFTER_MS = 5_000;
 /** About the most bytes of bodies that are copied at once. Each key's first job may exceed that. */
-const MAX_BYTES = 8_388_608;
+const MAX_BYTES = 1_048_576;
+/** Under a key's rate, so many urgent jobs can be listed beyond its limit. Others wait for their place in line. */
+const MAX_URGENT = 16;
+/** A key is advanced again after a job was delayed for longer, in case its rate was loosened meanwhile. */
+const LONG_DELAY_MS = 5_000;
 
 export interface Advance {
   readonly key: string;
@@ -72,6 +87,15 @@ export interface Advanced {
 
 /** The jobs that have a turn and are still in the line, and the key's state once they have left it. */
 type Choice = Omit<Advanced, "hasMoved"> & { readonly leaving: readonly WaitingJob[] };
+
+interface KeyView {
+  readonly rules: KeyRules;
+  /** When the key's rate allows its next job, on the server's clock. 0 without a rate. */
+  readonly startAt: number;
+  readonly read: JobRecordReader;
+  /** The messages of the line that were read already. */
+  readonly atHand: readonly StoredMessage[];
+}
 
 export class KeyTurns {
   readonly readyRecords: ReadyRecords = new ReadyRecords();
@@ -119,6 +143,9 @@ export class KeyTurns {
       this.#repairAt = -Infinity;
       return advances.map(() => ({ hasMoved: false, ready: 0, needsAck: true }));
     }
+    const soon = queue.throttle.now().latest + LONG_DELAY_MS;
+    const delayed = byKey.filter((_, at) => chosen[at]?.leaving.some(({ dueAt = 0 }) => dueAt > soon));
+    await allEnded(delayed.map(([key]) => this.advance(api, { key })));
     const choices = new Map(byKey.map(([key], at) => [key, chosen[at]]));
     return advances.map(({ key }) => {
       const { leaving, ...state } = choices.get(key) as Choice;
@@ -136,29 +163,31 @@ export class KeyTurns {
   ): Promise<Choice> {
     const queue = this.#queue;
     const { store, names } = queue;
-    const entryKey = `${KEY}.${toToken(key)}`;
+    const entryKey = turnsKey(key);
     const until = queue.now() + api.timeoutMs;
     for (let conflicts = 0; queue.now() < until; conflicts += 1) {
       if (conflicts > 1) await sleepFor(fullJitter(conflicts, queue.options.random(), 4, 100));
-      const [entry, early, { perKey, rate } = {}] = await Promise.all([
+      const [entry, early, { rate } = {}, perKey] = await Promise.all([
         store.read<KeyTurn[]>(api, entryKey),
         advances.every(({ isEnqueue }) => isEnqueue) ? undefined : readLine(names, api, key),
         rules,
+        rules.then((ledger) => readKeyRules(queue, api, key, ledger)),
       ]);
       const read = this.#reader(api);
-      const limit = perKey?.ordered ? 1 : (perKey?.running ?? Infinity);
+      const limit = maxRunning(perKey);
       const changed = advances.flatMap((one) => one.changed ?? []);
       const isRepair = advances.some(({ isRepair }) => isRepair);
       // Without a limit, running jobs are not listed. One that returns with its turn is listed again.
       const returned = changed.filter(({ isInTurn }) => isInTurn).map((one) => turnOf(one, one.turn - 1));
       const needsAck = limit < Infinity;
-      if (await isLeftToClaims(advances, entry?.value ?? [], read))
+      if (await isLeftToClaims(advances, entry?.value ?? [], limit, read))
         return { leaving: [], ready: 1, needsAck };
       // `clear` leaves no tombstones in a full stream.
       const ended = new Set(changed.filter((one) => hasEnded(one) && !one.wasHeld).map(jobRecordKey));
       const unended = withOthers(entry?.value ?? [], returned).filter(({ job }) => !ended.has(job));
-      const [known] = await Promise.all([
+      const [known, startAt = 0] = await Promise.all([
         this.#unfinished(api, unended, read, entry, isRepair),
+        perKey.rate && readNextStart(queue, api, key, perKey.rate),
         ...(early ?? []).map((stored) => read(jobRecordKey(identifyStored(names, stored)))),
       ]);
       const kept = known
@@ -166,40 +195,58 @@ export class KeyTurns {
         .map(({ turn }) => turn);
       const ready = known.filter(({ stage }) => stage === "inLine" || stage === "ready").length;
       const isHeldUp = known.some(({ stage }) => stage === "delayed");
-      const wanted = isHeldUp ? 0 : Math.max(...advances.map(({ count = 1 }) => count)) - ready;
+      const wanted = isHeldUp ? 0 : wantedReady(advances, perKey) - ready;
       const isListed = (job: string): boolean => kept.some((turn) => turn.job === job);
       const free = Math.min(wanted, limit - kept.length);
       const head = early ?? (free > 0 ? await readLine(names, api, key) : []);
       const next = await firstInLine(queue, api, { key, head, read, isListed, maxBytes }, free);
       const urgent = changed.filter(
-        (one) => rate && !perKey?.ordered && one.message?.isInLine && isUrgent(one.signals),
+        (one) => (rate ?? perKey.rate) && !perKey.ordered && one.message?.isInLine && isUrgent(one.signals),
       );
       const joining = [...next.map(({ record }) => record), ...urgent].map((one) => turnOf(one, one.turn));
-      const turns = withOthers(kept, joining).slice(0, Math.max(limit, kept.length));
+      const maxTurns = limit + (perKey.rate ? MAX_URGENT : 0);
+      const turns = withOthers(kept, joining).slice(0, Math.max(maxTurns, kept.length));
       // In a stock, a write that only drops turns would make another worker's refill conflict.
       const isNeedless = ready > 1 && !isRepair && turns.every((turn) => entry?.value.includes(turn));
       if (!isNeedless && !(await this.#write(api, entryKey, entry, turns))) continue;
 
       const atHand = [...head, ...next.map(({ stored }) => stored)];
-      const leaving = turns.map(async (turn) => {
-        const entry = await read(turn.job);
-        if (stageOf(turn, entry?.value) !== "inLine") return [];
-        const stored =
-          atHand.find(({ sequence }) => sequence === turn.sequence) ??
-          (await getMessage(api, names.jobs, { seq: turn.sequence }));
-        return stored && jobRecordKey(identifyStored(names, stored)) === turn.job ? [{ stored, entry }] : [];
-      });
-      return {
-        leaving: (await allEnded(leaving)).flat(),
-        ready: ready + next.length,
-        needsAck,
-      };
+      const leaving = await this.#leaving(api, turns, { rules: perKey, startAt, read, atHand });
+      const delayed = leaving.filter(({ dueAt }) => dueAt).length;
+      return { leaving, ready: Math.max(0, ready + next.length - delayed), needsAck };
     }
     throw new BrokerError(
       "nats",
       api.verb,
       `Cannot ${api.verb}: a key of queue ${queue.name} has too many writers. Try again`,
     );
+  }
+
+  /** Returns the listed jobs that are still in the line, or that are delayed for longer than their rate asks. */
+  async #leaving(
+    api: JetStreamApi,
+    turns: readonly KeyTurn[],
+    { rules, startAt, read, atHand }: KeyView,
+  ): Promise<WaitingJob[]> {
+    const queue = this.#queue;
+    const { names } = queue;
+    const dueAt = rules.rate && startAt && pacedUntil(api, startAt, await queue.serverNow(api));
+    const jobs = await allEnded(turns.map(async (turn) => ({ turn, entry: await read(turn.job) })));
+    const inLine = jobs.filter(({ turn, entry }) => stageOf(turn, entry?.value) === "inLine");
+    const paced = jobs.filter(({ entry }) => isPaced(entry?.value));
+    // An urgent job may run in the place of one that waits for the rate.
+    const room = rules.rate ? maxRunning(rules) - (jobs.length - inLine.length - paced.length) : Infinity;
+    const late = paced.filter(
+      ({ entry }) => isUrgent(entry?.value.signals) || (entry?.value.message?.dueAt ?? 0) > startAt,
+    );
+    const reading = [...late, ...inLine.slice(0, Math.max(0, room))].map(async ({ turn, entry }) => {
+      const seq = (isPaced(entry?.value) && entry?.value.message?.sequence) || turn.sequence;
+      const stored =
+        atHand.find(({ sequence }) => sequence === seq) ?? (await getMessage(api, names.jobs, { seq }));
+      if (!stored || jobRecordKey(identifyStored(names, stored)) !== turn.job) return [];
+      return [{ stored, entry, dueAt: dueAt && isUrgent(entry?.value.signals) ? 0 : dueAt }];
+    });
+    return (await allEnded(reading)).flat();
   }
 
   /** Returns false after a conflict. */
@@ -275,12 +322,22 @@ export class KeyTurns {
   }
 }
 
+/** Returns how many jobs a key should have ready. */
+function wantedReady(advances: readonly Advance[], rules: KeyRules): number {
+  if (rules.rate !== undefined) return 1;
+  const limit = maxRunning(rules);
+  return limit <= FEW_TURNS ? limit : Math.max(...advances.map(({ count = 1 }) => count));
+}
+
 /** True if the key has a stock whose claims will advance it, so that these callers need not read all of it. */
 async function isLeftToClaims(
   advances: readonly Advance[],
   turns: readonly KeyTurn[],
+  limit: number,
   read: JobRecordReader,
 ): Promise<boolean> {
+  // A claim that finds all of a few turns listed does not check whether they are over.
+  if (limit <= FEW_TURNS && !advances.every(({ isEnqueue }) => isEnqueue)) return false;
   const last = turns.slice(1).at(-1);
   const needsTurn = (record: JobRecord): boolean =>
     !hasEnded(record) && (record.isInTurn || isUrgent(record.signals));

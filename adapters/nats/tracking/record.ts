@@ -49,6 +49,8 @@ export interface JobRecord extends HasOutbox, Pick<Identity, "key" | "unique"> {
   readonly isWoken?: boolean | undefined;
   /** True while it has its key's turn. See `keys/turns.ts`. */
   readonly isInTurn?: boolean | undefined;
+  /** The turn in which it may pass its key's rate. */
+  readonly forcedTurn?: number | undefined;
   /** Names the delivery that has the job, or had it last. */
   readonly holder?: string | undefined;
   /** That delivery's attempt, with the missed deliveries. */
@@ -125,10 +127,12 @@ export function withMessage(stored: JobRecord | undefined, identity: Identity): 
   const { location, turn = 0 } = identity;
   let record = stored ?? untracked(identity);
   if (hasEnded(record) || turn < record.turn) return undefined;
-  if (record.key !== undefined && location.state === "ready") record = { ...record, isInTurn: true };
+  if (record.key !== undefined && (location.state === "ready" || location.isPaced))
+    record = { ...record, isInTurn: true };
   // A message is published only after the effects of its turn.
   if (record.move !== undefined) return { ...arrived(record, location), turn, outbox: undefined };
-  if (isSameLocation(record.message, location)) return record;
+  // If two clients copy a job at once, the record may take a paced copy for a ready one.
+  if (isSameLocation(record.message, location) && !location.isPaced) return record;
   // A crash has doubled the message. Among plain ones the copy counts, because its original may be acked.
   const { stream, sequence } = record.message ?? location;
   const isCopy = identity.turn === undefined && (stream !== location.stream || location.sequence > sequence);
@@ -171,6 +175,16 @@ export function woken(record: JobRecord): JobRecord {
     },
     { toGroups: state === "dead" ? messagesOf(ties[MEMBER_HEADER], "revived") : [] },
   );
+}
+
+/** Like `woken`, and lets a job that waits for its key's rate pass that. */
+export function wokenEarly(record: JobRecord): JobRecord {
+  return woken(isPaced(record) ? { ...record, forcedTurn: record.turn + 1 } : record);
+}
+
+/** True if the job waits among the delayed ones for its key's rate. */
+export function isPaced(record: JobRecord | undefined): boolean {
+  return record?.state === "delayed" && record.move === undefined && record.message?.isPaced === true;
 }
 
 export function withSignal(record: JobRecord, signal: Signal): JobRecord {

@@ -142,6 +142,8 @@ export class JobRecords {
       atHand.endTurn?.(!changed.isInTurn),
     ]);
     if (count === 0 && state === "done") return;
+    // Its claim advances the key.
+    if (state === "ready" && changed.message?.isPaced) return;
     if (isStopping(changed)) await noteStopping(this.#queue, api, changed);
     else if (key !== undefined && state !== "held" && !hasAdvanced)
       await this.#turns.advance(api, { key, changed, ...(count && { count }) });

@@ -28,7 +28,7 @@ import {
   trailOf,
   untracked,
   withSignal,
-  woken,
+  wokenEarly,
 } from "./record.ts";
 import type { JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
@@ -134,7 +134,9 @@ export class NatsSingleJobs {
     const isParked = found?.state === "delayed" || found?.state === "dead";
     if (found?.kind === "tracked" && isParked) {
       const { turn } = found.entry.value;
-      await records.change(api, found.entry, (record) => (record.turn === turn ? woken(record) : record));
+      await records.change(api, found.entry, (record) =>
+        record.turn === turn ? wokenEarly(record) : record,
+      );
     }
     if (found?.kind === "plain" && isParked) await makeReady(queue, api, found.stored);
     return found?.state;

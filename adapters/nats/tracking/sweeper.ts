@@ -10,8 +10,10 @@
 
 import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { allEnded } from "../batched.ts";
+import { LAST_START, sweepLastStart } from "../keys/last_start.ts";
 import { STOPPING } from "../keys/stopping.ts";
-import { KEY, type KeyTurns } from "../keys/turns.ts";
+import { KEY } from "../keys/turn.ts";
+import type { KeyTurns } from "../keys/turns.ts";
 import { fromToken } from "../names.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { PART, type StateEntry } from "../state/store.ts";
@@ -128,6 +130,7 @@ export class Sweeper {
     const { queue, groups, turns, uniqueIds } = this.#deps;
     const [kind, token = ""] = queue.store.keyOf(message.subject).split(".");
     if (kind === PART) await queue.store.removeUnusedPart(api, message);
+    if (kind === LAST_START) return sweepLastStart(queue, api, message);
     if (kind === KEY) await turns.advance(api, { key: fromToken(token), isRepair: true });
     if (
       kind === STOPPING ||

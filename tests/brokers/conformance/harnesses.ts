@@ -11,7 +11,7 @@ import { join } from "node:path";
 import type { EngineUnderTest, Harness } from "../../../adapters/conformance/case.ts";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SqliteBroker, type SqlSource } from "../../../adapters/sqlite/mod.ts";
-import { NATS_EXCEPTIONS, NATS_LACKS } from "./nats_engine.ts";
+import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
@@ -19,7 +19,7 @@ export const EXPECTED = {
   sqlite: 371,
   redis: 371,
   postgres: 371,
-  nats: 285,
+  nats: 302,
   rabbitmq: 98,
 } as const;
 
@@ -89,7 +89,6 @@ export function natsHarness(start: () => Promise<EngineUnderTest>): Harness {
   return {
     name: "nats",
     lacks: NATS_LACKS,
-    exceptions: NATS_EXCEPTIONS,
     shortMs: 1000,
     start,
   };

@@ -15,24 +15,8 @@ export const NATS_LACKS: Harness["lacks"] = {
   atomic: "JetStream takes messages in one by one",
   append: "JetStream cannot change a message",
   history: "a history travels with exchanges",
-  limitKey: "all keys have the same limit",
   simulatedTime: "a real server's clock cannot be moved",
 };
-
-/** The cases that set `perKey.rate`, which NATS refuses. */
-export const NATS_EXCEPTIONS: Harness["exceptions"] & object = Object.fromEntries(
-  [
-    "keys: `rate` spreads the jobs of a key evenly",
-    "keys: with `rate`, a job that was ready for long does not bring the next one along",
-    "rates: a removed rate stops blocking at once",
-    "rates: a loosened key rate counts for waiting jobs and for later ones",
-    "rates: a key rate that stays, or is still strict, goes on blocking",
-    "rates: removing a key rate shortens no delay and no retry",
-    "urgent signals: a job passes its key's rate and line",
-    "urgent signals: strict order holds",
-    "urgent signals: no more jobs run than the queue or the key allows",
-  ].map((name) => [name, "a key has no rate"]),
-);
 
 /** The cases that expect a job without a record to be cancelled, watched, signalled or seen by `unique`. */
 const NEEDS_INDEX =

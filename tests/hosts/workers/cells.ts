@@ -6,7 +6,7 @@
  */
 
 import type { CaseNeed } from "../../../adapters/conformance/case.ts";
-import { NATS_EXCEPTIONS, NATS_LACKS } from "../../brokers/conformance/nats_engine.ts";
+import { NATS_LACKS } from "../../brokers/conformance/nats_engine.ts";
 
 export interface Cell {
   /** The adapter's name, as in `Broker.name`. */
@@ -44,7 +44,7 @@ export const CELLS = {
     lacks: { waits: "a waiting claim would keep a connection and a transaction" },
     shortMs: 10_000,
   },
-  nats: { name: "nats", lacks: NATS_LACKS, exceptions: NATS_EXCEPTIONS, shortMs: 2000 },
+  nats: { name: "nats", lacks: NATS_LACKS, shortMs: 2000 },
 } as const satisfies Record<string, Cell>;
 
 /** The cases of the Platform port. */
