@@ -324,7 +324,7 @@ export class KeyTurns {
 
 /** Returns how many jobs a key should have ready. */
 function wantedReady(advances: readonly Advance[], rules: KeyRules): number {
-  if (rules.rate !== undefined) return 1;
+  if (rules.rate !== undefined || advances.every(({ isEnqueue }) => isEnqueue)) return 1;
   const limit = maxRunning(rules);
   return limit <= FEW_TURNS ? limit : Math.max(...advances.map(({ count = 1 }) => count));
 }
