@@ -4,7 +4,7 @@
  * @module
  */
 import { type BrokerQueue, MAX_LIMITED_KEYS, offers } from "../broker.ts";
-import { TooLargeError } from "../errors.ts";
+import { BrokerRefusedError, InvalidOptionError, TooLargeError } from "../errors.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 
 /**
@@ -22,13 +22,22 @@ export async function copyKeyLimits(
     return [];
   }
   const known = new Set((await target.limitedKeys?.())?.map(({ key }) => key));
+  const copied: string[] = [];
+  const refusals = new Set<string>();
   for (const { key, ...limit } of limits) {
-    if (known.has(key) || (await target.limitKey(key, limit))) continue;
-    throw new TooLargeError(
-      `Queue ${source.name} has more than ${MAX_LIMITED_KEYS} keys with a limit of their own at both brokers together. Remove some`,
-    );
+    try {
+      if (!known.has(key) && !(await target.limitKey(key, limit)))
+        throw new TooLargeError(
+          `Queue ${source.name} has more than ${MAX_LIMITED_KEYS} keys with a limit of their own at both brokers together. Remove some`,
+        );
+      copied.push(key);
+    } catch (error) {
+      if (!(error instanceof InvalidOptionError || error instanceof BrokerRefusedError)) throw error;
+      refusals.add(error.message);
+    }
   }
-  return limits.map(({ key }) => key);
+  for (const why of refusals) warn(`Some limits of single keys stay at the old broker. ${why}`);
+  return copied;
 }
 
 /** Call after the last job has moved. Otherwise a later move would bring back limits that were removed. */
