@@ -1,4 +1,4 @@
-// needs: redis, postgres
+// needs: redis, postgres, nats
 import { expect, test } from "bun:test";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
@@ -25,7 +25,7 @@ test.each(Object.entries(BROKERS))(
   sized(120_000, 600_000),
 );
 
-test.each(Object.entries(BROKERS))(
+test.each(Object.entries({ ...BROKERS, nats: STORES.nats! }))(
   "%s: a drain without a time limit waits for a key's rate",
   async (_, start) => {
     const server = await start();

@@ -1,5 +1,6 @@
 /** The rules for keys that NATS refuses, and those that it keeps together with a rate or a delay. */
 import { expect, test } from "bun:test";
+import { ACK, settle, take, takeDue } from "../../../adapters/conformance/steps.ts";
 import { queue } from "../../../runtimes/app/mod.ts";
 import { eventually } from "../../support/eventually.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
@@ -7,19 +8,18 @@ import { fill, meteredApp } from "./metered_app.ts";
 
 const nats = natsForFile();
 
-test.each([
-  [{ rate: { jobs: 1, per: "1s" } }, "does not support limits.perKey.rate"],
-  [{ running: 101 }, "takes at most 100"],
-])("%j is refused at start, also in an idle queue", async (perKey, text) => {
+test("perKey.running over 100 is refused at start, also in an idle queue", async () => {
+  const perKey = { running: 101 };
   const work = queue(nats.name());
   await meteredApp(nats, [work.handle(() => {})]).jobs.drain();
   await expect(
     meteredApp(nats, [work.handle(() => {}, { limits: { perKey } })]).jobs.drain(),
-  ).rejects.toThrow(text);
+  ).rejects.toThrow("takes at most 100");
 });
 
 test.each([
   [undefined, 12],
+  [{ perKey: { running: 4 } }, 4],
   [{ perKey: { running: 100 } }, 100],
 ])("under %j, %d jobs of one key run at once", async (limits, count) => {
   const all = Promise.withResolvers();
@@ -89,6 +89,41 @@ test("an enqueue does not download the large job that waits before it", async ()
   const { jobs, received } = meteredApp(nats);
   await jobs.enqueue(work, 1, { key: "one" });
   expect(received.bytes).toBeLessThan(50_000);
+});
+
+test("a key with two turns makes its next job ready while one is ready", async () => {
+  const work = queue(nats.name());
+  const worker = await nats.open(work.name, {}, { rules: { perKey: { running: 2 } } });
+  await fill(meteredApp(nats).jobs, work, 5, (n) => ({ body: n, key: "one" }));
+  const first = await eventually(
+    () => take(worker, 1),
+    ({ length }) => length > 0,
+  );
+  await settle(worker, first, ACK);
+  const subjects_filter = `eddy.jobs.${work.name}.keys.>`;
+  const { state } = await nats.operator.api(`STREAM.INFO.EDDY_JOBS_${work.name}`, { subjects_filter });
+  expect(Object.values(state.subjects)).toEqual([2]);
+});
+
+test("a refill of large jobs copies about a megabyte at once", async () => {
+  const work = queue(nats.name());
+  const { jobs } = meteredApp(nats);
+  for (let n = 0; n < 30; n += 1) await jobs.enqueue(work, "x".repeat(100_000), { key: "one" });
+  const unanswered = { now: 0, most: 0 };
+  const openWebSocket = (url) => {
+    const socket = new WebSocket(url);
+    const send = socket.send.bind(socket);
+    socket.send = (data) => {
+      unanswered.now += data.byteLength;
+      unanswered.most = Math.max(unanswered.most, unanswered.now);
+      send(data);
+    };
+    socket.addEventListener("message", () => (unanswered.now = 0));
+    return socket;
+  };
+  const worker = await nats.open(work.name, { openWebSocket }, { requestTimeoutMs: 120_000 });
+  await takeDue(worker, 1);
+  expect(unanswered.most).toBeWithin(200_000, 1_500_000);
 });
 
 test("a cancel by key ends a long line, and no other key's job", async () => {

@@ -177,10 +177,10 @@ describe.each(sized(["2.9"], ["2.9", "2.10"]))("limits on nats-server %s", (vers
     expect(moved).toEqual(["a", "b", "c"]);
   });
 
-  test("perKey.rate is refused by name, and the rate stays", async () => {
+  test("too high a perKey.running is refused by name, and the rate stays", async () => {
     const one = await nats.open("refused", { rules: hourly(1) });
-    const refusal = await nats.drain(scene("refused", { perKey: hourly(1) }).worker).catch(String);
-    expect(refusal).toContain("perKey.rate");
+    const refusal = await nats.drain(scene("refused", { perKey: { running: 101 } }).worker).catch(String);
+    expect(refusal).toContain("perKey.running");
     expect((await one.sizes()).rules).toEqual(hourly(1));
   });
 });

@@ -1,6 +1,7 @@
 /** Drains remove ended records as fast as producers leave them, within their budget. */
 import { describe, expect, test } from "bun:test";
 import { queue } from "../../../runtimes/app/mod.ts";
+import { eventually } from "../../support/eventually.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
 import { aged, kindsIn } from "../../support/nats_state.ts";
 import { sized } from "../../support/sized.ts";
@@ -18,6 +19,23 @@ function laterAndAway(url) {
 describe.each(["2.9", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
   const recordsOf = async (name) => (await kindsIn(nats, name)).filter((kind) => kind === "job").length;
+
+  test("a cron removes the last starts of idle keys", async () => {
+    const name = nats.name();
+    const handler = queue(name).handle(() => {}, { limits: { perKey: { rate: { jobs: 1, per: 1 } } } });
+    const app = appOn(nats.connect(), handler);
+    await app.enqueueMany(
+      handler,
+      [..."abc"].map((key) => ({ body: 0, key })),
+    );
+    await app.drain();
+    expect(await kindsIn(nats, name)).toContain("start");
+    const afterCron = async () => {
+      await appOn(nats.connect({ openWebSocket: laterAndAway }), handler).drain();
+      return kindsIn(nats, name);
+    };
+    await eventually(afterCron, (kinds) => kinds.join() === "shared");
+  });
 
   test("crons keep up with 300 debounced enqueues each", async () => {
     const name = nats.name();

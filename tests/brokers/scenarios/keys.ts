@@ -81,7 +81,6 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "one key gets more running jobs than the queue's rule, and another one a rate",
-    needs: ["limitKey"],
     app: ({ record }) => {
       const exports = queue("tenant-exports");
       const running = { big: 0, other: 0, slow: 0 };

@@ -34,8 +34,8 @@ export interface App extends Pick<WorkerOptions, "schedules" | "log"> {
 
 export interface Scenario {
   readonly name: string;
-  /** The capabilities and methods that it needs and NATS lacks. */
-  readonly needs?: readonly (Capability | "limitKey")[];
+  /** The capabilities that it needs and NATS lacks. */
+  readonly needs?: readonly Capability[];
   readonly app: (world: World) => App;
   /** Fields that are left out are expected to be empty. */
   readonly expected: Partial<Outcome>;

@@ -57,7 +57,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     await run.step("pay", () => seen.push("pay"));
   };
 
-  describe.each(name === "nats" ? ["queue"] : ["queue", "key"])("behind the rate of a %s", (kind) => {
+  describe.each(["queue", "key"])("behind the rate of a %s", (kind) => {
     const limits = kind === "key" ? { perKey: { rate, running: 1 } } : { rate };
     const keyed = kind === "key" ? { key: "k" } : {};
 

@@ -7,7 +7,7 @@ import { click, sees, textsOf } from "./reading.ts";
 
 const nats = natsForFile();
 
-test("the Drains page says that NATS keeps no history, and a rate for each key is refused by name", async () => {
+test("the Drains page says that NATS keeps no history, and too high a limit for each key is refused by name", async () => {
   await using stack = new AsyncDisposableStack();
   const app = createJobs({ queues: [queue("mails").handle(() => {})], broker: nats.server.url });
   stack.defer(() => app.close());
@@ -35,7 +35,7 @@ test("the Drains page says that NATS keeps no history, and a rate for each key i
     "key-jobs",
     "ordered",
   ]);
-  await page.type("dialog input[name=key-jobs]", "5");
+  await page.type("dialog input[name=key-running]", "101");
   await click(page, "Set limits");
-  await sees(page, "perKey.rate");
+  await sees(page, "perKey.running is 101");
 }, 180_000);

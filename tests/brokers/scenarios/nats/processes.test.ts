@@ -3,7 +3,6 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { DENO, ROOT } from "../../../hosts/deno/process.ts";
 import { NODE } from "../../../hosts/node/process.ts";
-import { LONG } from "../../../support/nats_fixture.ts";
 import { startNats } from "../../../support/nats_server.ts";
 import { shareOf } from "../../../support/share.ts";
 import { sized } from "../../../support/sized.ts";
@@ -16,7 +15,7 @@ import { NATS_SCENARIOS } from "./list.ts";
 
 test("scenarios are left out only for capabilities that NATS lacks", () => {
   const broker = new NatsBroker({ url: "ws://127.0.0.1" });
-  const has = (need) => broker.capabilities.has(need) || need in broker.queue("unused", LONG);
+  const has = (need) => broker.capabilities.has(need);
   expect(SCENARIOS.flatMap(({ needs = [] }) => needs).filter(has)).toEqual([]);
 });
 

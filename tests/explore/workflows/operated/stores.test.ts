@@ -17,25 +17,19 @@ import { Dice } from "../program.ts";
 import { Crowd } from "./crowd.ts";
 import { FAULTS, Hosts } from "./hosts.ts";
 import { expectNoViolation, IS_OLD_API, type Played, print, seedsUpTo } from "./report.ts";
-import { type Story, storyOf } from "./story.ts";
+import { storyOf } from "./story.ts";
 
 const stories = seedsUpTo(sized(12, 300)).map((seed) => storyOf(seed, IS_OLD_API));
 const onWarning = (): void => {};
 
-/** NATS has no rate for each key. */
-function withoutKeyRates(story: Story): Story {
-  return /keyed|starved/.test(story.queue) ? { ...story, queue: "keyed-unrated" } : story;
-}
-
-async function playOn(connect: () => Broker, isNats = false): Promise<Played[]> {
+async function playOn(connect: () => Broker): Promise<Played[]> {
   const platform = bunPlatform();
   const broker = connect();
   const dice = new Dice(1);
   const faults = [...FAULTS];
   let processes = 0;
-  const own = isNats ? stories.map(withoutKeyRates) : stories;
-  const crowd = new Crowd(own);
-  const played = crowd.play(own, broker, platform);
+  const crowd = new Crowd(stories);
+  const played = crowd.play(stories, broker, platform);
   await new Hosts({
     ...crowd.setup,
     platform,
@@ -66,7 +60,7 @@ const STORES: Record<string, () => Promise<Played[]>> = {
   },
   async nats() {
     const server = await startNats();
-    return playOn(() => new NatsBroker({ url: server.url, index: true }), true).finally(() => server.stop());
+    return playOn(() => new NatsBroker({ url: server.url, index: true })).finally(() => server.stop());
   },
   async objects() {
     const workerd = await Workerd.start({

@@ -38,7 +38,6 @@ export const QUEUES = {
   deadline: { deadline: DEADLINE_MS },
   rate: { limits: { rate: { jobs: 4, per: "300ms" } } },
   keyed: { limits: { perKey: { running: 1, rate: { jobs: 5, per: "1s" } } } },
-  "keyed-unrated": { limits: { perKey: { running: 1 } } },
   starved: { limits: ONE_AN_HOUR },
   "starved-deadline": { limits: ONE_AN_HOUR, deadline: DEADLINE_MS },
   children: {},
