@@ -324,9 +324,10 @@ export class NatsClaims {
 
   #nextDueMs(messages: readonly PulledJob[], now: number): number | undefined {
     const { delayed, clock, paused } = this.#queue;
-    const dueAt = messages.reduce((at, one) => Math.min(at, one.nextOfKeyAt || at), delayed.nextDueAt);
-    if (paused || dueAt === Number.POSITIVE_INFINITY || clock.isStale(now)) return undefined;
-    return Math.max(0, Math.ceil(clock.surelyAt(dueAt) - now));
+    // The next jobs of these keys are still on their way to the delayed ones.
+    const keysAt = Math.min(...messages.map(({ nextOfKeyAt }) => nextOfKeyAt || Infinity));
+    const ms = Math.min(clock.surelyAt(delayed.nextDueAt) - now, keysAt - clock.latest(now));
+    return paused || ms === Infinity || clock.isStale(now) ? undefined : Math.max(0, Math.ceil(ms));
   }
 
   /**

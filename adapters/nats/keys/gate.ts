@@ -15,7 +15,7 @@ import type { JetStreamApi } from "../api.ts";
 import { allEnded } from "../batched.ts";
 import { identifyDelivered } from "../identity.ts";
 import { needsGate } from "../limits/ledger.ts";
-import type { PulledJob } from "../message.ts";
+import { type PulledJob, placeInLevel } from "../message.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry } from "../state/store.ts";
 import { type JobRecord, jobRecordKey } from "../tracking/record.ts";
@@ -136,26 +136,27 @@ export class KeyGate {
   async #count(message: PulledJob, start: Start): Promise<void> {
     const { store, throttle } = this.#queue;
     const { key, rate } = start;
-    const by = startName(message);
+    const [by, { turn = 0 }] = [attemptName(message), message.envelope];
+    const isOwn = (last: LastStart | undefined): last is LastStart => last?.by === by && last.turn === turn;
     const counted = (last: LastStart | undefined): LastStart | undefined => {
       const { earliest, latest: at } = throttle.now();
       const startAt = nextStartAt(last, rate);
-      if (last?.by === by) return { at, rate, by, nextAt: Math.max(startAt, nextOfKeyAt(rate, 0, at)) };
+      if (isOwn(last)) return { at, rate, by, turn, nextAt: Math.max(startAt, nextOfKeyAt(rate, 0, at)) };
       if (startAt > earliest && !needsNoWait(message, last)) return undefined;
-      return { at, rate, by, nextAt: nextOfKeyAt(rate, startAt, at) };
+      return { at, rate, by, turn, nextAt: nextOfKeyAt(rate, startAt, at) };
     };
     start.last = await store.update(this.#api, lastStartKey(key), counted, start.last ?? null);
-    if (start.last?.value.by !== by) this.#starts.delete(message);
+    if (!isOwn(start.last?.value)) this.#starts.delete(message);
     else message.nextOfKeyAt = pacedUntil(this.#api, start.last.value.nextAt, throttle.now().earliest);
   }
 }
 
 /** True for a job that `runNow` has woken, or that was released after it got its key's last start. */
 function needsNoWait(message: PulledJob, last: LastStart | undefined): boolean {
-  return message.isForced || (message.consumer.kind === "returned" && last?.by === startName(message, 1));
+  return message.isForced || (message.consumer.kind === "returned" && last?.by === attemptName(message));
 }
 
-function startName(message: PulledJob, turnsAgo = 0): string {
-  const { turn = 0, attemptsBefore } = message.envelope;
-  return `${jobRecordKey(identifyDelivered(message))} ${turn - turnsAgo} ${attemptsBefore + message.received}`;
+/** A release keeps this name, but a retry or a lost lease changes it. */
+function attemptName(message: PulledJob): string {
+  return `${placeInLevel(message)} ${message.envelope.attemptsBefore + message.received}`;
 }

@@ -25,8 +25,9 @@ export interface LastStart {
   /** The rate at that time, and when it allows the next start. */
   readonly rate: Rate;
   readonly nextAt: number;
-  /** Names the delivery that started. */
+  /** Names the attempt that started, and the turn of its job's record. */
   readonly by: string;
+  readonly turn: number;
 }
 
 export function lastStartKey(key: string): string {
