@@ -236,7 +236,7 @@ export class NatsClaims {
     return failure ?? results.find((result) => result.status === "rejected")?.reason;
   }
 
-  /** Leaves out the messages that their keys' limits keep back. After an error, which it returns, that is all. */
+  /** Leaves out the messages that their keys keep back. After an error, leaves out all and returns it. */
   async #passGate(claim: NatsClaim, gate: KeyGate, keyed: readonly PulledJob[]): Promise<unknown> {
     try {
       const waiting = takeOut(claim, await gate.check(keyed));

@@ -36,7 +36,7 @@ export interface PulledJob {
   key?: string | undefined;
   /** From its record. True if `runNow` has ended its wait for its key's rate. */
   isForced?: boolean;
-  /** Set if its key's limits keep it back. A release then sends it to its line, or delays it until this time. */
+  /** Set if its key keeps it back. A release then sends it to its line, or delays it until this time. */
   waitsFor?: "turn" | number;
   /** True if its key has given out all its turns, so that only a verdict makes the next job ready. */
   isKeyFull?: boolean;

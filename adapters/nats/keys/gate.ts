@@ -63,7 +63,7 @@ export class KeyGate {
     return messages.filter(({ waitsFor }) => waitsFor !== undefined);
   }
 
-  /** Counts the starts of the others, and must come last. Returns those whose start another worker has taken. */
+  /** Counts the starts of the others, and must come last. Returns those that lost to another worker. */
   async count(): Promise<PulledJob[]> {
     const queue = this.#queue;
     const messages = [...this.#starts.keys()];

@@ -9,7 +9,7 @@ import type { NatsQueueState } from "../queue_state.ts";
 import { KEY } from "./turn.ts";
 import type { KeyTurns } from "./turns.ts";
 
-/** Advances the keys for a part of a claim's time. The ledger says where to go on. Returns true if some are left. */
+/** Advances the keys for a while, from where the ledger says. Returns true if some are left. */
 export async function applyLoosenedRate(
   queue: NatsQueueState,
   turns: KeyTurns,

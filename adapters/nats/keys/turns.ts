@@ -59,7 +59,7 @@ const REPAIR_EVERY_MS = 5_000;
 const LOST_AFTER_MS = 5_000;
 /** About the most bytes of bodies that are copied at once. Each key's first job may exceed that. */
 const MAX_BYTES = 1_048_576;
-/** Under a key's rate, so many urgent jobs can be listed beyond its limit. Others wait for their place in line. */
+/** Under a key's rate, so many urgent jobs can be listed beyond its limit. Others wait in line. */
 const MAX_URGENT = 16;
 /** A key is advanced again after a job was delayed for longer, in case its rate was loosened meanwhile. */
 const LONG_DELAY_MS = 5_000;
@@ -222,7 +222,7 @@ export class KeyTurns {
     );
   }
 
-  /** Returns the listed jobs that are still in the line, or that are delayed for longer than their rate asks. */
+  /** Returns the listed jobs that are still in the line, or delayed for longer than their rate asks. */
   async #leaving(
     api: JetStreamApi,
     turns: readonly KeyTurn[],
