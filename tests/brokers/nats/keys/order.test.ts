@@ -21,19 +21,29 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
     return jobs;
   }
 
-  test.each([6, 600])("of %d due jobs, none is passed by a higher priority or a new job", async (count) => {
+  test.each([6, 600])("of %d due jobs, none is passed by a higher priority", async (count) => {
     const ran = [];
     const step = count / 6;
-    const work = queue(nats.name()).handle(async ({ key, body }) => {
+    const work = queue(nats.name()).handle(({ key, body }) => {
       if (key === "a") ran.push(body / step);
-      if (body === 0) await jobs.enqueue(work, count, { key });
     }, ORDERED);
-    const jobs = await fillWithDue(work, count, (n) => ({
+    await fillWithDue(work, count, (n) => ({
       key: n % step === 0 ? "a" : "b",
       priority: n === 4 * step ? "high" : "normal",
     }));
-    while (ran.length < 7) await cronOf(nats, [work], { maxJobs: 5 });
-    expect(ran).toEqual(upTo(7));
+    while (ran.length < 6) await cronOf(nats, [work], { maxJobs: 5 });
+    expect(ran).toEqual(upTo(6));
+  });
+
+  test("ordered jobs start before all due ones have joined their lines", async () => {
+    const ran = [];
+    const work = queue(nats.name()).handle(({ body }) => void ran.push(body), ORDERED);
+    await fillWithDue(work, 800, () => ({ key: "a" }));
+    await cronOf(nats, [work], { maxJobs: 1 });
+    expect(ran).toEqual([0]);
+    const subjects_filter = `eddy.jobs.${work.name}.later.>`;
+    const { total } = await nats.operator.api(`STREAM.INFO.EDDY_JOBS_${work.name}`, { subjects_filter });
+    expect(total).toBeGreaterThan(0);
   });
 
   test("in a drain, one key's due jobs do not hold up another's", async () => {

@@ -171,12 +171,13 @@ describe.each([...sized(["newest"], ["2.9", "newest"])])("nats-server %s", (vers
   test("a drain goes on if ordered jobs take several claims to join their lines", async () => {
     const ran = [];
     const options = { lease: "6s", limits: { perKey: { ordered: true } } };
-    const work = queue(nats.name()).handle(async ({ key, body }) => {
-      if (key === "a" && ran.push(body) === 1) await jobs.enqueue(work, 1_200, { key });
+    const work = queue(nats.name()).handle((job) => {
+      ran.push(job.body);
+      if (job.key === "stuck") job.retry({ delay: "1h" });
     }, options);
-    const jobs = await backlog(work, 1_200, (n) => ({ key: n % 1_199 === 0 ? "a" : "b", delay: 1 }));
+    await backlog(work, 2_000, (n) => ({ key: n < 1_999 ? "stuck" : "a", delay: 1 }));
     await using app = await distantApp(work);
-    await app.jobs.drain({ budget: { maxJobs: 8 } });
-    expect(ran).toEqual([0, 1_199, 1_200]);
+    await app.jobs.drain({ budget: { maxWait: 0 } });
+    expect(ran).toEqual([0, 1_999]);
   });
 });

@@ -62,10 +62,15 @@ export function generate(seed: number) {
     return oneIn(2) ? withId(made) : made;
   }
 
-  /** Strict order must also hold for more due jobs than NATS moves at once. */
+  /**
+   * Strict order must also hold for more due jobs than NATS moves at once. A new job may pass those, so the
+   * earlier jobs, whose handlers could enqueue one, run first.
+   */
   function crowd() {
-    const least = oneIn(20) && perKey?.ordered ? 270 : 16;
-    return some(least, least + 4, () => plainJob("a"));
+    const isLarge = oneIn(20) && perKey?.ordered;
+    const least = isLarge ? 270 : 16;
+    const jobs = [...some(least, least + 4, () => plainJob("a")), job("small")];
+    return [...(isLarge ? [{ call: "run", jobs: [] }] : []), comeDue(jobs), run()];
   }
 
   const enqueue = (jobs) => ({ call: "enqueue", jobs });
@@ -80,7 +85,7 @@ export function generate(seed: number) {
     () => [enqueue([...some(2, 5, () => job("a")), withId(plainJob("a"))]), cancel()],
     () => [enqueue(some(1, 3, () => ({ ...withId(plainJob(pick(...keys))), delay: FAR_MS })))],
     () => [comeDue(some(2, 8, job))],
-    () => [comeDue([...crowd(), job("small")]), run()],
+    crowd,
     () => [enqueue(some(3, 6, () => job(pick("a", ...keys), ["dead"]))), run(), { call: "redrive" }],
     () => [cancel()],
     () => [{ call: "cancelKey", key: pick("a", "b") }],
