@@ -8,6 +8,7 @@ import type { Mutant } from "./mutant.ts";
 const PULL = ["tests/brokers/nats/pull.test.ts"];
 const CONNECTION = ["tests/brokers/nats/connection.test.ts"];
 const REFUSALS = ["tests/brokers/nats/refusals.test.ts"];
+const STOCK_SIZE = ["tests/brokers/nats/keys/stock_size.test.ts"];
 
 export const NATS: readonly Mutant[] = [
   {
@@ -123,6 +124,38 @@ export const NATS: readonly Mutant[] = [
     search: "withOthers(entry?.value ?? [], returned)",
     replace: "withOthers(entry?.value ?? [], returned.slice(0, 0))",
     tests: ["tests/brokers/nats/keys/places_in_line.test.ts"],
+  },
+  {
+    name: "nats-stock-size",
+    loses: "the stock lasts through a refill from afar",
+    file: "adapters/nats/keys/stock.ts",
+    search: "const MAX_STOCK = 256;",
+    replace: "const MAX_STOCK = 8;",
+    tests: STOCK_SIZE,
+  },
+  {
+    name: "nats-stock-share",
+    loses: "one key can earn the whole stock",
+    file: "adapters/nats/keys/backlogs.ts",
+    search: "Math.min(stock / this.#keys.size,",
+    replace: "Math.min(8, stock / this.#keys.size,",
+    tests: STOCK_SIZE,
+  },
+  {
+    name: "nats-stock-pace-of-others",
+    loses: "the stock grows with the jobs that other workers take",
+    file: "adapters/nats/keys/pace.ts",
+    search: "Math.max(own, claim.number - first.number)",
+    replace: "own",
+    tests: STOCK_SIZE,
+  },
+  {
+    name: "nats-stock-earned-by-others",
+    loses: "a key earns its share in other workers too",
+    file: "adapters/nats/keys/backlogs.ts",
+    search: "workers * earnedBy(backlog, now)",
+    replace: "earnedBy(backlog, now)",
+    tests: STOCK_SIZE,
   },
   {
     name: "nats-stock-of-slow-jobs",
