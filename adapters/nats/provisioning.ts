@@ -8,7 +8,7 @@
  */
 import type { ConsumerConfig, ConsumerInfo, StreamConfig } from "nats.ws";
 import type { QueueSettings } from "../../src/broker.ts";
-import { BrokerRefusedError, QueueAbsentError } from "../kit/core.ts";
+import { BrokerRefusedError, ignoreRejection, QueueAbsentError } from "../kit/core.ts";
 import {
   CONSUMER_NOT_FOUND,
   JetStreamApi,
@@ -44,6 +44,7 @@ import {
   streamWindowMs,
 } from "./dedupe_window.ts";
 import { HeadroomGuard } from "./headroom.ts";
+import { hiddenQueueWarning } from "./hidden_queue.ts";
 import type { NatsQueueState } from "./queue_state.ts";
 import { type NatsSession, SAFE_CLUSTER_VERSION } from "./session.ts";
 import { skipsJobs } from "./skipped_jobs.ts";
@@ -321,8 +322,12 @@ export class Provisioning {
   }
 
   async #create(api: JetStreamApi, wanted: NewStream): Promise<StreamConfig> {
+    const { name, names, options, link } = this.#queue;
+    const warning = wanted.name === names.jobs && hiddenQueueWarning(api, options.prefix, name);
     try {
-      return await createStream(api, wanted, this.#queue.options);
+      const config = await createStream(api, wanted, options);
+      if (warning) ignoreRejection(warning.then((text) => text && link.warn(text)));
+      return config;
     } catch (error) {
       if (error instanceof BrokerRefusedError && !(error instanceof UnsafeSizeError)) {
         // Clients that only enqueue or work need no permission to create streams.

@@ -4,6 +4,7 @@ import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import { chooseBroker } from "../../runtimes/brokers/spec.ts";
 import { bunPlatform, openBroker } from "../../runtimes/bun/mod.ts";
+import { BLOCKS } from "../support/nats_rights.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
 import { until } from "../support/until.ts";
@@ -124,14 +125,14 @@ test("Redis over HTTP names a mistyped parameter in the same words", () => {
 });
 
 /** Returns an app with one queue, and notes its adapter's warnings and the addresses that it dials. */
-function watchedApp(query: string, name: string) {
+function watchedApp(query: string, name: string, server = nats) {
   const [warnings, dialled]: [string[], string[]] = [[], []];
   const openWebSocket = (url: string) => {
     dialled.push(new URL(url).search);
     return new WebSocket(url);
   };
   const work = queue(name).handle(() => {});
-  const spec = chooseBroker(nats.url + query, {});
+  const spec = chooseBroker(server.url + query, {});
   const jobs = createJobs({
     queues: [work],
     broker: () => openBroker(spec, { ...bunPlatform(), openWebSocket }, (text) => warnings.push(text)),
@@ -153,11 +154,43 @@ test.each([
   expect(app.warnings.join()).not.toContain("hush");
 });
 
-test("staging gets no advice about the queues of production", async () => {
+test("a prefix that may hide jobs is reported once, when its queue is created", async () => {
+  async function warningsOf(query: string, name: string, awaited = 0) {
+    await using app = watchedApp(query, name);
+    await app.jobs.enqueue(app.work, 1);
+    await until("the warning has come", () => app.warnings.length >= awaited);
+    return app.warnings;
+  }
+  expect(await warningsOf("", "old.orders")).toEqual([]);
+  expect(await warningsOf("?prefix=new", "unrelated")).toEqual([]);
+  expect(await warningsOf("?prefix=new", "old.orders", 1)).toEqual([
+    expect.stringMatching(/queue old\.orders with the prefix new.*0\.5\.0.*remove the prefix/),
+  ]);
+  expect(await warningsOf("?prefix=new", "old.orders")).toEqual([]);
+});
+
+test.each(["2.9", "newest"])("on %s, a user who is limited to a prefix notices nothing", async (version) => {
+  await using stack = new AsyncDisposableStack();
+  const server = stack.adopt(await startNats({ version }), (one) => one.stop());
+  const production = stack.use(watchedApp("", "emails", server));
+  await production.jobs.enqueue(production.work, 1);
+  await production.jobs.close();
+  const rights = BLOCKS[0].replaceAll("EDDY_", "SHOP_").replaceAll('"eddy.', '"shop.');
+  await server.reconfigure(`no_auth_user: a, authorization { users: [{ user: a, password: a, ${rights} }] }`);
+  const { jobs, work, warnings, dialled } = stack.use(watchedApp("?prefix=SHOP", "emails", server));
+  await jobs.enqueue(work, 1);
+  expect(dialled).toHaveLength(1);
+  expect(await jobs.drain()).toMatchObject({ acked: 1 });
+  expect(warnings).toEqual([]);
+});
+
+test("staging is not advised to touch the queues of production", async () => {
   await using production = watchedApp("", "shared.orders");
   await using staging = watchedApp("?prefix=staging", "shared.orders");
   for (const { jobs, work } of [production, staging]) await jobs.enqueue(work, 1);
-  expect(staging.warnings).toEqual([]);
+  await until("the warning has come", () => staging.warnings.length > 0);
+  expect(staging.warnings).toEqual([expect.stringMatching(/second app.*means nothing/)]);
+  expect(staging.warnings.join()).not.toMatch(/delete|purge|eddy move/i);
   const broker = new NatsBroker({ url: nats.url, prefix: "staging" });
   const findings = await broker.diagnostics(30_000).inspect!().finally(() => broker.close());
   expect(findings.map(({ check }) => check)).toEqual(["stream-limit", "durability", "capacity"]);
