@@ -7,43 +7,80 @@ import { expect } from "bun:test";
 import { MemoryBroker } from "../../../../adapters/memory.ts";
 import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { eventually } from "../../../support/eventually.ts";
+import { ROUNDING_MS } from "../keys/rate_judge.ts";
 import { LIVE_KEY, SOON_MS } from "./generate.ts";
+import { SHORT_PERIOD_MS, SHORT_WINDOW_MS } from "./generate_timed.ts";
 import { Side } from "./side.ts";
 
 /** If keys have jobs when the work begins, each gets a turn before another has had this many. */
 const UNFAIR_TURNS = 10;
+/** Stands for the short window on the model's clock. It is so long that only `elapse` ends it. */
+const MODEL_WINDOW_MS = 120_000;
 
 /** Throws at the first difference, with the program up to that step. */
-export async function compare(program, url: string, name: string): Promise<void> {
+export async function compare(program, url: string, name: string, version: string): Promise<void> {
   const { steps, ...settings } = program;
+  const begun = [settings];
   let now = Date.now();
   const memory = new MemoryBroker({ now: () => now });
-  const model = new Side(name, program, () => memory.connect());
-  const nats = new Side(name, program, () => new NatsBroker({ url, index: program.index }));
+  const { index, isTimed } = program;
+  const hasShortWindow = program.dedupeWindow === SHORT_WINDOW_MS;
+  const modelled = hasShortWindow ? { ...program, dedupeWindow: MODEL_WINDOW_MS } : program;
+  const model = new Side(name, modelled, () => memory.connect());
+  const nats = new Side(name, program, () => new NatsBroker({ url, index, keepIds: isTimed }));
+  const tickMs = isTimed ? 2 * SHORT_PERIOD_MS : SOON_MS;
+
+  /** An old server can count a cancelled job until a worker passes it. See `guardsOthers`. */
+  async function natsCounts() {
+    const counts = await nats.counts();
+    const sinceRun = begun.slice(1 + begun.findLastIndex(({ call }) => call === "run"));
+    const guards = version === "2.9" ? sinceRun.filter(({ call }) => call === "cancel").length : 0;
+    const { waiting } = await model.counts();
+    return counts.waiting > waiting && counts.waiting <= waiting + guards ? { ...counts, waiting } : counts;
+  }
+
+  /** Ends the windows of all finished jobs, on both brokers. */
+  async function elapse() {
+    now += MODEL_WINDOW_MS;
+    nats.endedAt.clear();
+    await Bun.sleep(1.25 * SHORT_WINDOW_MS);
+  }
+
+  /** A busy machine can outlast a window. The model then follows, but only if the window has really passed. */
+  async function enqueueInWindow(job) {
+    const step = { call: "enqueue", jobs: [job] };
+    const [isDuplicate] = await nats.call(step);
+    if (!isDuplicate && Date.now() + ROUNDING_MS >= nats.endedAt.get(job.id) + SHORT_WINDOW_MS)
+      await elapse();
+    expect([isDuplicate], job.body.name).toEqual(await model.call(step));
+  }
 
   async function call(step) {
-    expect(await nats.call(step)).toEqual(await model.call(step));
-    now += SOON_MS;
-    if (step.call === "comeDue") await untilAlike(() => nats.counts(), await model.counts());
+    if (step.call === "elapse") return elapse();
+    if (hasShortWindow && step.jobs?.some(({ id }) => nats.endedAt.has(id)))
+      for (const job of step.jobs) await enqueueInWindow(job);
+    else expect(await nats.call(step)).toEqual(await model.call(step));
+    now += tickMs;
+    if (step.call === "comeDue") await untilAlike(natsCounts, await model.counts());
   }
 
   async function run({ jobs }) {
     model.effects = [];
     nats.effects = [];
     await enqueueEach(model, jobs);
-    while ((await model.producer.drain({ budget: { maxWait: 0 } })).jobs > 0) now += SOON_MS;
+    while ((await model.producer.drain({ budget: { maxWait: 0 } })).jobs > 0) now += tickMs;
     await (program.workers ? runWorkers : runDrains)(program, nats, jobs, await progressOf(model));
     expect(promisedOf(program, nats.effects)).toEqual(promisedOf(program, model.effects));
+    expect(nats.rateFaults()).toEqual([]);
   }
 
-  const begun = [settings];
   try {
     // The first drain stores the queue's limits.
     for (const side of [model, nats]) await side.producer.drain();
     for (const step of steps) {
       begun.push(step);
       await (step.call === "run" ? run(step) : call(step));
-      expect(await nats.counts()).toEqual(await model.counts());
+      expect(await natsCounts()).toEqual(await model.counts());
     }
   } catch (error) {
     const lines = begun.map((one) => JSON.stringify(one)).join("\n");

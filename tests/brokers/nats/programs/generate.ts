@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { diceOf } from "./dice.ts";
 
 /** A delay that does not end during a test, and one that does. */
 export const FAR_MS = 3_600_000;
@@ -15,11 +16,7 @@ export const LIVE_KEY = "live";
 const UNIQUE = [undefined, "latest", "untilStarted"];
 
 export function generate(seed: number) {
-  let draws = 0;
-  const below = (limit) => Number(Bun.hash(`${seed} ${draws++}`) % BigInt(limit));
-  const oneIn = (count) => below(count) === 0;
-  const pick = (...choices) => choices[below(choices.length)];
-  const some = (least, most, make) => Array.from({ length: least + below(most - least + 1) }, () => make());
+  const { below, oneIn, pick, some } = diceOf(seed);
 
   // Any eight seeds in a row have each rule in drains and in workers.
   const perKey = [{ ordered: true }, undefined, { ordered: true }, { running: 1 + below(3) }][seed % 4];
