@@ -1,20 +1,15 @@
 // needs: nats, history
 /** Order and limits among several processes: in calm, and with kills, freezes and changes of leaders. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { queue } from "../../../../runtimes/app/mod.ts";
 import { farAway } from "../../../hosts/busy/distance.ts";
 import { eventually } from "../../../support/eventually.ts";
-import { freePort } from "../../../support/kept_server.ts";
-import { type NatsVersion, startNats } from "../../../support/nats_server.ts";
-import { Operator } from "../../../support/nats_tap.ts";
+import type { NatsVersion } from "../../../support/nats_server.ts";
 import { sized } from "../../../support/sized.ts";
 import { until } from "../../../support/until.ts";
 import { ROOT, unpack } from "../../../upgrades/stored/releases.ts";
-import { appOn, insist, untilEmpty } from "./apps.ts";
+import { insist, untilEmpty } from "./apps.ts";
+import { notesFile, SETUPS, spawnWorker, startServers, stepDown } from "./fleet.ts";
 import { judge, LIMITS, type WorkerNote } from "./judge.ts";
 
 setDefaultTimeout(600_000);
@@ -25,28 +20,6 @@ const SEED = Number(process.env.SEED ?? sized(1, Date.now() % 1e6));
 
 type Note = { queue: string } & (WorkerNote | { kind: "effect"; number: number } | { kind: "up" });
 
-async function startServers(stack: AsyncDisposableStack, version: NatsVersion, replicas: number) {
-  const ports = await Promise.all(Array.from({ length: replicas }, () => freePort()));
-  const routes = ports.map((port) => `"nats-route://127.0.0.1:${port}"`);
-  const starting = ports.map(async (port) => {
-    const config = `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, routes: [${routes}] }`;
-    const server = await startNats({ version, name: `node-${port}`, ...(replicas > 1 && { config }) });
-    return stack.adopt(server, () => server.stop()).url;
-  });
-  const url = await Promise.all(starting);
-  const operator = stack.adopt(await Operator.connect(url[0]!), (one) => one.close());
-  const stream = JSON.stringify({ name: "READY", num_replicas: replicas });
-  await until("a stream gets its replicas", () =>
-    operator.nc.request("$JS.API.STREAM.CREATE.READY", stream, { timeout: 1_000 }).then(
-      (reply) => !("error" in reply.json<object>()),
-      () => false,
-    ),
-  );
-  const connect = (...queues: Parameters<typeof appOn>[1][]) =>
-    stack.adopt(appOn(new NatsBroker({ url, replicas, onWarning() {} }), ...queues), (app) => app.close());
-  return { broker: { url, replicas }, operator, connect };
-}
-
 async function startFleet(
   stack: AsyncDisposableStack,
   version: NatsVersion,
@@ -55,25 +28,18 @@ async function startFleet(
   isMixed = false,
 ) {
   const { broker, operator, connect } = await startServers(stack, version, replicas);
-  const folder = mkdtempSync(join(tmpdir(), "eddy-keys-"));
-  stack.defer(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, "notes");
-  writeFileSync(file, "");
-  // A kill can cut a line short.
-  const notes = (): Note[] =>
-    (readFileSync(file, "utf8").match(/^\{.*\}$/gm) ?? []).map((line) => JSON.parse(line));
+  const { file, notes } = notesFile<Note>(stack);
   const older = isMixed ? stack.use(unpack("99d39dbd")).root : ROOT;
   const url = isMixed ? await Promise.all(broker.url.map((one) => farAway(one, stack, 6))) : broker.url;
   /** The second worker may be of the last release. The third one drains. */
   const spawn = (at: number) => {
     const root = at === 1 ? older : ROOT;
-    const settings = JSON.stringify({ root, file, broker: { ...broker, url }, lease, isDrain: at === 2 });
-    const child = Bun.spawn([process.execPath, join(import.meta.dir, "fleet_worker.ts"), settings], {
-      stdin: "pipe",
-    });
-    return stack.adopt(child, async () => {
-      child.kill("SIGKILL");
-      await child.exited;
+    return spawnWorker(stack, "fleet_worker.ts", {
+      root,
+      file,
+      broker: { ...broker, url },
+      lease,
+      isDrain: at === 2,
     });
   };
   const workers = [spawn(0)];
@@ -119,14 +85,7 @@ async function startFleet(
   };
 }
 
-const ALL = [
-  ["2.9", 1],
-  ["newest", 1],
-  ["2.10", 3],
-  ["newest", 3],
-] as const;
-
-describe.each([...sized([ALL[0]], ALL)])("calm, nats-server %s with %d nodes", (version, nodes) => {
+describe.each([...sized([SETUPS[0]], SETUPS)])("calm, nats-server %s with %d nodes", (version, nodes) => {
   test("workers and drains repeat no effect", async () => {
     await using stack = new AsyncDisposableStack();
     const fleet = await startFleet(stack, version, nodes, 60_000);
@@ -159,7 +118,7 @@ describe.each([...sized([ALL[0]], ALL)])("calm, nats-server %s with %d nodes", (
 });
 
 const MIXED = "from afar and beside 0.7.0";
-const FLEETS = sized([ALL[1]], ALL).flatMap((one) => [
+const FLEETS = sized([SETUPS[1]], SETUPS).flatMap((one) => [
   [...one, "nearby"],
   [...one, MIXED],
 ]);
@@ -194,12 +153,7 @@ test.each(FLEETS)("chaos, nats-server %s with %d nodes, %s", async (version, nod
   );
   const elect = async () => {
     const [name] = QUEUES[below(QUEUES.length)]!;
-    const subjects = [
-      `STREAM.LEADER.STEPDOWN.EDDY_JOBS_${name}`,
-      `STREAM.LEADER.STEPDOWN.EDDY_STATE_${name}`,
-      `CONSUMER.LEADER.STEPDOWN.EDDY_JOBS_${name}.eddy_normal`,
-    ];
-    if ((await operator.api(subjects[below(3)]!).catch(() => {}))?.success) did.elections += 1;
+    if (await stepDown(operator, name, below(3))) did.elections += 1;
   };
   if (nodes > 1) disturbing.push(repeat(500, elect));
   try {
