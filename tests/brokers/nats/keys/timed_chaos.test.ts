@@ -15,7 +15,8 @@ setDefaultTimeout(600_000);
 
 const SEED = Number(process.env.SEED ?? Date.now() % 1e6);
 const WINDOW_MS = 2_000;
-const QUICK = { jobs: 1, per: 500 };
+/** The period is much longer than a claim, even on a busy machine. Otherwise the judge could prove nothing. */
+const QUICK = { jobs: 1, per: 4_000 };
 const HOURLY = { jobs: 1, per: 3_600_000 };
 
 const QUEUES = {
@@ -47,8 +48,9 @@ function idFaults(jobs, windowMs) {
   });
 }
 
-function startsOf({ key, body, starts }) {
-  return starts.map(({ claimedAt, at }) => ({ name: `${key}/${body.serial}`, from: claimedAt, to: at }));
+function startsOf({ key, body, sentAt, starts }) {
+  const name = `${key}/${body.serial}`;
+  return starts.map(({ claimedAt, at }) => ({ name, from: Math.max(sentAt, claimedAt), to: at }));
 }
 
 function faultsOf(started) {
@@ -79,7 +81,7 @@ test.each([...SETUPS])("nats-server %s with %d nodes", async (version, nodes) =>
   const enqueue = (name, wanted) =>
     insist(async () => {
       const jobs = wanted.map((one, at) => ({ ...one, body: { ...one.body, serial: sent.length + at } }));
-      sent.push(...jobs.map((job) => ({ ...job, name })));
+      sent.push(...jobs.map((job) => ({ ...job, name, sentAt: Date.now() })));
       const results = await producer.enqueueMany(
         queue(name, { dedupeWindow: QUEUES[name].dedupeWindow }),
         jobs,
@@ -123,7 +125,7 @@ test.each([...SETUPS])("nats-server %s with %d nodes", async (version, nodes) =>
       ),
       enqueue(
         "ordered",
-        some(1, 3, () => ({ key: `k${round % 4}` })),
+        some(1, 3, () => ({ key: `k${round % 20}` })),
       ),
       enqueue("hourly", hourly),
       enqueue("limitKey", hourly),

@@ -72,6 +72,8 @@ export async function compare(program, url: string, name: string, version: strin
     await (program.workers ? runWorkers : runDrains)(program, nats, jobs, await progressOf(model));
     expect(promisedOf(program, nats.effects)).toEqual(promisedOf(program, model.effects));
     expect(nats.rateFaults()).toEqual([]);
+    // The counts can lag behind the last ack.
+    await untilAlike(natsCounts, await model.counts());
   }
 
   try {
