@@ -4,6 +4,7 @@ import { queue } from "../../../../runtimes/app/mod.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { natsForFile } from "../../../support/nats_fixture.ts";
 import { cronOf, fill, meteredApp } from "../metered_app.ts";
+import { appOn } from "./apps.ts";
 
 const ORDERED = { limits: { perKey: { ordered: true } } };
 const upTo = (count) => [...Array(count).keys()];
@@ -44,6 +45,27 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
     const subjects_filter = `eddy.jobs.${work.name}.later.>`;
     const { total } = await nats.operator.api(`STREAM.INFO.EDDY_JOBS_${work.name}`, { subjects_filter });
     expect(total).toBeGreaterThan(0);
+  });
+
+  test("a drain goes on if ordered jobs take several claims to join their lines", async () => {
+    const ran = [];
+    const handle = (job) => ran.push(job.body) && job.key === "stuck" && job.retry({ delay: "24h" });
+    const work = queue(nats.name()).handle(handle, { ...ORDERED, lease: "1h", requestTimeoutMs: 400_000 });
+    await fillWithDue(work, 1_300, (n) => ({ key: n < 1_299 ? "stuck" : "a" }));
+    // On the broker's clock, each job takes 800 ms to join its line. So a claim has time for one move of 256.
+    let joined = 0;
+    const now = () => performance.now() + 800 * joined;
+    const openWebSocket = (url) => {
+      const socket = new WebSocket(url);
+      const send = socket.send.bind(socket);
+      socket.send = (data) => {
+        joined += String(Buffer.from(data)).match(/^HPUB \S+\.line /gm)?.length ?? 0;
+        send(data);
+      };
+      return socket;
+    };
+    await appOn(nats.connect({ now, openWebSocket }), work).drain({ budget: { maxWait: 0 } });
+    expect(ran).toEqual([0, 1_299]);
   });
 
   test("in a drain, one key's due jobs do not hold up another's", async () => {

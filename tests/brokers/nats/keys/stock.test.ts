@@ -167,17 +167,4 @@ describe.each([...sized(["newest"], ["2.9", "newest"])])("nats-server %s", (vers
       expect(ran.size).toBe(150);
     },
   );
-
-  test("a drain goes on if ordered jobs take several claims to join their lines", async () => {
-    const ran = [];
-    const options = { lease: "6s", limits: { perKey: { ordered: true } } };
-    const work = queue(nats.name()).handle((job) => {
-      ran.push(job.body);
-      if (job.key === "stuck") job.retry({ delay: "1h" });
-    }, options);
-    await backlog(work, 2_000, (n) => ({ key: n < 1_999 ? "stuck" : "a", delay: 1 }));
-    await using app = await distantApp(work);
-    await app.jobs.drain({ budget: { maxWait: 0 } });
-    expect(ran).toEqual([0, 1_999]);
-  });
 });
