@@ -5,6 +5,7 @@
  * - `late` and `fresh`: its jobs of ten minutes ago and of just now. Each is the name of what its handler does
  * - `owner`: `"other"` if another app drains it, and `"nobody"` if no app lists it
  * - `cause` and `says`: its diagnosis, and a part of its message or fix. Without `cause`, it must have none
+ * - `sizes`: some of its sizes
  * - `doctor`: the status of its finding, if that is not the cause's usual one
  * - `prints` and `shows`: a part of that finding, and of the first page
  *
@@ -52,6 +53,19 @@ export const CASES = {
         fresh: ["findsPagerDown"],
         prints: "1 retrying",
         shows: "The pager is down",
+      },
+    },
+  },
+  "dead letters have no room": {
+    fullDeadLetters: "mails",
+    app: { cron: { plan: "paid" } },
+    queues: {
+      mails: {
+        options: { maxAttempts: 1, lease: "5m" },
+        fresh: ["lacksSecret", ...Array(20).fill("ends")],
+        cause: "full",
+        says: "is full",
+        sizes: { ready: 0, held: 1 },
       },
     },
   },

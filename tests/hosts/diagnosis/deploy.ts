@@ -1,6 +1,7 @@
 /** Fills a broker as a case says, and starts its app. */
 import { setSystemTime, spyOn } from "bun:test";
 import { join } from "node:path";
+import { connect } from "nats.ws";
 import { job } from "../../../adapters/conformance/steps.ts";
 import { ServerClock } from "../../../adapters/nats/clock.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
@@ -10,6 +11,7 @@ import { startRedisOverHttp } from "../../support/gateway.ts";
 import { LONG } from "../../support/nats_fixture.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { passRedisTime } from "../../support/redis_clock.ts";
+import { UpstashModel } from "../../support/upstash_model.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { appOf } from "./app.ts";
 
@@ -30,6 +32,11 @@ export const BROKERS = {
       url: gateway.url,
       connect: () => redis.connect(),
       acceptOnly,
+      fillDeadLetters(name) {
+        const upstash = stack.adopt(new UpstashModel({ gateway }), (one) => one.stop());
+        upstash.fullKey = `eddy:{${name}}:dead`;
+        this.url = upstash.url;
+      },
       pass: (ms) => passRedisTime(redis.server, ms),
     };
   },
@@ -40,6 +47,11 @@ export const BROKERS = {
       url: nats.url,
       connect: () => new NatsBroker({ url: nats.url, token: TOKEN }),
       acceptOnly: (token) => nats.reconfigure(login(token)),
+      async fillDeadLetters(name) {
+        const client = await connect({ servers: nats.url, token: TOKEN });
+        await (await client.jetstreamManager()).streams.update(`EDDY_DEAD_${name}`, { max_bytes: 1 });
+        await client.close();
+      },
     };
   },
 };
@@ -120,6 +132,7 @@ export async function deploy(setup, stack) {
   const [own, others] = [undefined, "other"].map((owner) => queues.filter((one) => one.owner === owner));
   if (hasRunBefore) await drainEarlier(broker, [own, others]);
   await fill(broker, queues);
+  if (setup.fullDeadLetters) await broker.fillDeadLetters(setup.fullDeadLetters);
   if (!hasRunBefore) await drainOnce(broker, others);
   const start = runner === "worker" ? onBun : inWorkerd;
   return await start({ ...options, queues: own, broker: broker.url }, setup, broker, stack);

@@ -38,12 +38,13 @@ function settles(read) {
 
 async function wrongInApi(origin, queues) {
   const reply = await (await fetch(`${origin}/v1/queues?undeclared=true`)).json();
-  return queues.flatMap(({ name, owner, cause, says = "" }) => {
+  return queues.flatMap(({ name, owner, cause, says = "", sizes = {} }) => {
     const report = reply.queues?.find(({ queue }) => queue === name);
     const { diagnosis } = report ?? {};
     const isRight =
       (owner || report?.sizes) && diagnosis?.cause === cause && textOf(diagnosis).includes(says);
-    return isRight ? [] : [[name, reply.error ?? diagnosis?.cause, diagnosis?.fix]];
+    const hasSizes = Bun.deepMatch(sizes, report?.sizes ?? {});
+    return isRight && hasSizes ? [] : [[name, reply.error ?? diagnosis?.cause, diagnosis?.fix, hasSizes]];
   });
 }
 
