@@ -118,6 +118,10 @@ test.each(
   expect(await warningsWith({ [name]: value })).toEqual([]);
 });
 
+test.each(["keep", "keyIds"])("a proxy's parameter %s is no misspelt keepIds", (name) => {
+  expect(JSON.stringify(chooseBroker(`ws://a?${name}=1`, {}))).toContain(`?${name}=1`);
+});
+
 test("Redis over HTTP names a mistyped parameter in the same words", () => {
   expect(() => chooseBroker("https://up.example?prefx=shop", { EDDY_BROKER_TOKEN: "token" })).toThrow(
     'unknown parameter "prefx" in the URL. Did you mean "prefix"?',
