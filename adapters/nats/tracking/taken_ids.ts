@@ -167,7 +167,11 @@ export class TakenIds {
     if (stored !== undefined) return readEnvelope(stored.headers);
     // The job has moved on to another message, or else it was purged.
     const later = await this.#queue.store.read<JobRecord>(api, key);
-    return later && later.revision !== revision && (await this.#keepsId(api, later.value)) ? {} : undefined;
+    if (later === undefined || !(await this.#keepsId(api, later.value))) return undefined;
+    if (later.revision !== revision) return {};
+    // A node of a cluster can lack a message for a while. So a kept id stays taken until the sweeper's visit.
+    const isInDoubt = api.session.isClustered && hasKeptId(value.uid) && value.state !== "dead";
+    return isInDoubt && (await this.#records.withoutRevived(api, [later])).length > 0 ? {} : undefined;
   }
 
   async #keepsId(api: JetStreamApi, record: JobRecord): Promise<boolean> {
