@@ -22,7 +22,7 @@ import type { PulledJob } from "./message.ts";
 import { lineTail, PAUSED_TAIL } from "./names.ts";
 import { hasTurn, readyCopy } from "./parked.ts";
 import { peeked, withRecord } from "./peeked.ts";
-import { publish } from "./publish.ts";
+import { publish, tryPublish } from "./publish.ts";
 import { pull } from "./pull.ts";
 import { isPaused, type NatsQueueState } from "./queue_state.ts";
 import type { NatsSession } from "./session.ts";
@@ -219,14 +219,15 @@ export class Admin {
       moved += woken.filter(Boolean).length;
       const plain = chosen.filter((one) => !hasTurn(one));
       const messages = plain.map((one) => readyCopy(names, one));
-      await publish(session, "redrive", timeoutMs, messages);
-      for (const { subject } of messages) queue.stored(subject);
+      const { acks, failure } = await tryPublish(session, "redrive", timeoutMs, messages);
+      for (const { subject } of messages.filter((_, at) => acks[at])) queue.stored(subject);
       // Other clients may requeue the same dead letter, with the same copy. The one that removes it counts
       // it.
       moved += await api.remove(
         names.dead,
-        plain.map((one) => one.sequence),
+        plain.filter((_, at) => acks[at]).map((one) => one.sequence),
       );
+      if (failure !== undefined) throw failure;
       if (moved >= Math.floor(options.limit)) break;
     }
     return moved;

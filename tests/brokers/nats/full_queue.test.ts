@@ -72,6 +72,22 @@ describe("the newest server", () => {
     expect(await app.counts(handler)).toMatchObject({ ready: 0, delayed: 0 });
   });
 
+  test("a redrive that fits in part leaves no job both ready and failed", async () => {
+    const name = nats.name();
+    const handler = queue(name).handle((job) => job.deadLetter("No such customer"));
+    const app = appOn(nats.connect({ maxBytes }), handler);
+    const bodies = Array(6).fill({ body: "x".repeat(2_000) });
+    await app.enqueueMany(handler, bodies);
+    await eventually(
+      () => app.drain().then(() => app.counts(handler)),
+      ({ failed }) => failed === 6,
+    );
+    await app.enqueueMany(handler, bodies);
+    await expect(app.redrive(handler)).rejects.toThrow("It is full");
+    const { ready, failed } = await app.counts(handler);
+    expect([ready + failed, ready > 6]).toEqual([12, true]);
+  });
+
   test("a producer cannot take the room that a worker needs", async () => {
     const [name, ran, gate] = [nats.name(), [], Promise.withResolvers()];
     const handler = queue(name).handle(({ body }) => ran.push(body.n) === 2 && gate.promise, {
