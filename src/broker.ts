@@ -419,6 +419,8 @@ export interface FollowUp {
 export interface Settlement {
   readonly delivery: Delivery;
   readonly verdict: Verdict | Save;
+  /** @internal The worker's next verdict if this one is `unseen`. For an adapter that stores it for later. */
+  readonly otherwise?: Verdict | undefined;
 }
 
 /**

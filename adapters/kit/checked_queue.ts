@@ -165,7 +165,11 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
 /** Returns the settlements with checked delays and jobs, and with cut errors. Most settlements have none. */
 function cleaned(settlements: readonly Settlement[]): readonly Settlement[] {
   if (settlements.every(({ verdict }) => isPlain(verdict))) return settlements;
-  return settlements.map(({ delivery, verdict }) => ({ delivery, verdict: cleanVerdict(verdict) }));
+  return settlements.map(({ delivery, verdict, otherwise }) => ({
+    delivery,
+    verdict: cleanVerdict(verdict),
+    ...(verdict.seen !== undefined && otherwise && { otherwise }),
+  }));
 }
 
 function isPlain(verdict: Settlement["verdict"]): boolean {

@@ -92,7 +92,7 @@ const KEEP_PART_MS = 600_000;
 const ONLY_SETTLES = ["0", "0", "0", "", "0", "0", "0", ""];
 /** An exchange that only continues the queue's upkeep: its outbox, messages, their index, or a recount. */
 const CATCH_UP = ["0", "", "0", ...ONLY_SETTLES];
-/** An exchange that takes a step of the outbox, and fails if Redis refuses it. */
+/** An exchange that tries waiting verdicts and a step of the outbox, and fails if Redis refuses the step. */
 const SEND_OUTBOX = ["", "", "0", ...ONLY_SETTLES];
 const MAX_CATCH_UP_STEPS = 20;
 const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
@@ -456,16 +456,19 @@ export class RedisQueue implements BrokerQueue {
     return { state: ALL_STATES.find((one) => one === state), details };
   }
 
-  async #exchange(verb: string, request: ExchangeRequest): Promise<ExchangeReply> {
+  /** @param refusal the error of this request's first try, which has found a key full. */
+  async #exchange(verb: string, request: ExchangeRequest, refusal?: Error): Promise<ExchangeReply> {
     const { claim, renew, settle, remember, history } = request;
     if ((claim ?? remember ?? history) === undefined && settle.length + renew.length === 0) {
       return { settled: [], renewed: [] };
     }
     // Over TCP, one step saves commands. Without pipelines, it saves requests.
     const inSteps = this.#client.runAll !== undefined && !this.#client.lacksPipeline;
-    const plan = planSettlements(settle, this.#listLengths, inSteps ? MAX_STEP_JOBS : Infinity);
+    const maxJobs = inSteps ? MAX_STEP_JOBS : Infinity;
+    const plan = planSettlements(settle, this.#listLengths, maxJobs, refusal !== undefined);
     const { maxReplyBytes, maxRequestBytes, verifyEveryMs } = this.#connection.options;
-    if (exceedsRequest(plan.steps, maxRequestBytes)) return this.#exchangeInParts(verb, request);
+    if (exceedsRequest(plan.steps, maxRequestBytes))
+      return refusal ? Promise.reject(refusal) : this.#exchangeInParts(verb, request);
     const verify = performance.now() - this.#verifiedAt >= verifyEveryMs;
     const leaseMs = String(this.limits.leaseMs);
     const steps = plan.steps.slice(0, -1).map((args) => [leaseMs, "", ...args, ...ONLY_SETTLES]);
@@ -487,13 +490,15 @@ export class RedisQueue implements BrokerQueue {
     ];
     const max = claim?.max ?? 0;
     steps.push(lastStep(plan.steps.at(-1) as string[], inSteps ? MAX_STEP_JOBS : max));
-    const send = (): Promise<unknown[][]> =>
-      this.#runAll(verb, EXCHANGE, steps, () => [lastStep(plan.asOneStep(), max)]);
-    const replies = await send().catch((error: Error) => {
+    let replies: unknown[][];
+    try {
+      replies = await this.#runAll(verb, EXCHANGE, steps, () => [lastStep(plan.asOneStep(), max)]);
+    } catch (error) {
+      const isFull = error instanceof BrokerError && error.message.includes(KEY_FULL);
+      if (!isFull || refusal || settle.every(({ verdict }) => verdict.kind === "save")) throw error;
       // The refused script has marked the queue, so the next one sets aside what does not fit.
-      const hasVerdict = settle.some(({ verdict }) => verdict.kind !== "save");
-      return hasVerdict && error.message.includes(KEY_FULL) ? send() : Promise.reject(error);
-    });
+      return this.#exchange(verb, request, error);
+    }
     const [, , renewals, stats, memory, nextDue, records, cancelled, summary, entries] = replies.at(-1) ?? [];
     const letters = replies.flatMap((reply) => reply[1]);
     const settled = plan.results(letters);

@@ -66,16 +66,18 @@ interface SettlementPlan {
  * one.
  *
  * @param maxJobs the most jobs that one step moves, unless one verdict or the ack of one lease has more.
+ * @param isFull true if verdicts may be set aside. Only then is `Settlement.otherwise` sent.
  */
 export function planSettlements(
   settlements: readonly Settlement[],
   lengths: ListLengths = new Map(),
   maxJobs: number = Infinity,
+  isFull = false,
 ): SettlementPlan {
   const groups = groupByLease(settlements).flatMap((group) => cutGroup(group, settlements, maxJobs));
   return {
-    steps: stepsOf(groups, settlements, lengths, maxJobs),
-    asOneStep: () => stepsOf(groups, settlements, lengths, Infinity).flat(),
+    steps: stepsOf(groups, settlements, lengths, maxJobs, isFull),
+    asOneStep: () => stepsOf(groups, settlements, lengths, Infinity, isFull).flat(),
     results: (reply) => readResults(groups, settlements, reply, lengths),
   };
 }
@@ -85,6 +87,7 @@ function stepsOf(
   settlements: readonly Settlement[],
   lengths: ListLengths,
   maxJobs: number,
+  isFull: boolean,
 ): string[][] {
   let args = ["0"];
   let jobs = 0;
@@ -107,7 +110,7 @@ function stepsOf(
       args.push(group.leaseId, "0", String(members.length));
       const length = lengths.get(group.leaseId);
       // With many children, they are too many for one call.
-      for (const arg of members.flatMap((one) => verdictArgs(one, length, maxJobs))) args.push(arg);
+      for (const arg of members.flatMap((one) => verdictArgs(one, length, maxJobs, isFull))) args.push(arg);
       // A verdict that fills the outbox is alone in its group.
       for (let left = outboxSteps(members[0] as Settlement, maxJobs); left > 0; left--) {
         args = ["0"];
@@ -216,7 +219,12 @@ function isPlainAck({ verdict, delivery }: Settlement): boolean {
 }
 
 /** Returns a verdict as the script's arguments, which `scripts/settle.ts` describes. */
-function verdictArgs(settlement: Settlement, listLength: number | undefined, maxJobs: number): string[] {
+function verdictArgs(
+  settlement: Settlement,
+  listLength: number | undefined,
+  maxJobs: number,
+  isFull = false,
+): string[] {
   const { verdict, delivery } = settlement;
   const args = argsOf(verdict, delivery);
   // An acked job that is not kept needs no text.
@@ -227,11 +235,13 @@ function verdictArgs(settlement: Settlement, listLength: number | undefined, max
   const marks = `${large}${followUps.length > 0 ? `*${followUps.length}` : ""}${isSaved ? textMark : ""}`;
   const keepId = "keepIdMs" in verdict && verdict.keepIdMs ? `#${wholeMs(verdict.keepIdMs)}` : "";
   const seen = seenBy(verdict) === undefined ? "" : `@${verdict.seen}`;
+  const otherwise = isFull && seen !== "" && settlement.otherwise;
   const { continues } = verdict;
   const after = continues === undefined ? "" : `${continues && "="}^${listLength ?? 0}`;
-  args[0] = `${slotOf(settlement)}${args[0]}${keepId}${seen}${after}${isTied(verdict) ? "!" : ""}${marks}`;
+  args[0] = `${slotOf(settlement)}${args[0]}${keepId}${seen}${otherwise ? "/" : ""}${after}${isTied(verdict) ? "!" : ""}${marks}`;
   if (continues) args.push(JSON.stringify(continues));
-  return args.concat(followUps.flat(), isSaved ? JSON.stringify(verdict.saved) : []);
+  const instead = otherwise ? verdictArgs({ delivery, verdict: otherwise }, listLength, maxJobs) : [];
+  return args.concat(followUps.flat(), isSaved ? JSON.stringify(verdict.saved) : [], instead);
 }
 
 /** True if the verdict's text may refer to its children or records, and so is wrong without them. */

@@ -438,10 +438,11 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     this.#startedAtSum = this.calls.size === 0 ? 0 : this.#startedAtSum - call.startedAt;
   }
 
-  addVerdict(job: HeldJob, verdict: Verdict, now: number): void {
+  addVerdict(job: HeldJob, verdict: Verdict, now: number, otherwise?: Verdict): void {
     if (verdict.writes?.some(({ dueInMs }) => dueInMs !== undefined)) this.addsUpkeep = true;
     if (job.traits.isLastChance && job.isStarted) this.worker.aloneMs += now - job.lease.receivedAt;
-    this.verdicts.push({ delivery: job.delivery, verdict, size: verdictSize(verdict), job, since: now });
+    const { delivery } = job;
+    this.verdicts.push({ delivery, verdict, otherwise, size: verdictSize(verdict), job, since: now });
   }
 
   setAck(job: HeldJob, ack: Verdict | undefined): void {

@@ -6,7 +6,7 @@
 export function lua(parts: TemplateStringsArray, ...values: readonly (string | number)[]): string {
   return String.raw(parts, ...values)
     .replace(/\n(?:\s|--.*)+/g, "\n")
-    .replace(/ ([=~<>]?=|[+*<>]) /g, "$1");
+    .replace(/ ([=~<>]?=|[+*<>]|(?<!\d )\.\.(?! \d)) /g, "$1");
 }
 
 /** Returns the code with only these of its functions visible outside. Lua allows 200 locals at a time. */

@@ -34,6 +34,10 @@ local arrived, name = arg(), arg()
 local BATCH = PREFIX .. 'batch'
 if arrived ~= '' and call('LINDEX', BATCH, 0) == arrived then call('UNLINK', BATCH) end
 local expired = call('ZRANGEBYSCORE', LEASES, '-inf', whole(now()), 'LIMIT', 0, ${MAX_LEASES})
+for _, id in ipairs(expired) do
+  -- Its handler must not run again, so an exchange tries its verdict.
+  if state.full and is_aside(id) then return {'ok', 'outbox'} end
+end
 local function end_expired()
   for _, id in ipairs(expired) do take_back(id, true) end
 end

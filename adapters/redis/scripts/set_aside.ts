@@ -20,14 +20,14 @@ export const MAX_SET_ASIDE = 500;
 const MAX_WAIT_MS = 30_000;
 /** Each try costs commands. So a verdict waits at least this long for each other one, in milliseconds. */
 const WAIT_PER_VERDICT_MS = 1_000;
-/** Deletes a verdict whose job a move or an earlier release has taken, in milliseconds. */
+/** Deletes a verdict whose job an earlier release has taken, in milliseconds. */
 const KEEP_VERDICT_MS = 30 * 86_400_000;
 /** The field `full` stays this long, so that the failed request finds it when it is resent. */
 const KEEP_FULL_MS = 10_000;
 
 export const SET_ASIDE = lua`
 local function next_try_at(verdict)
-  local wait = math.max(math.min(tonumber(lease_ms) or 0, ${MAX_WAIT_MS}), ${WAIT_PER_VERDICT_MS} * aside_in(state).count)
+  local wait = math.max(math.min(tonumber(lease_ms) or math.huge, ${MAX_WAIT_MS}), ${WAIT_PER_VERDICT_MS} * aside_in(state).count)
   -- A retry that is due needs no room among the delayed jobs.
   return whole(math.min(now() + wait, (verdict.due or 0) > now() and verdict.due or math.huge))
 end
@@ -41,19 +41,27 @@ local function settle_in(id, verdicts)
   return settle_each(id, tonumber(open), {}, verdicts)
 end
 
--- Returns the letter of a verdict that is done. A save fails instead, because its handler still runs.
+-- Returns the letter of a verdict that is done.
 local function set_aside(id, verdict, refusal)
   local slot, lease = verdict.slot, lease_key(id)
   local record = call('LINDEX', lease, slot)
-  local is_behind = verdict.continues and lacks_save(id, record, verdict)
-  if contains('sp', verdict.kind) or is_behind or aside_in(state).count >= ${MAX_SET_ASIDE} then fail(refusal) end
+  -- The handler of a save still runs, and only a resent request says what follows a signal.
+  local needs_worker = contains('sp', verdict.kind) or verdict.seen and not verdict.otherwise or
+    verdict.continues and lacks_save(id, record, verdict)
+  -- Under a limit of 1, results and follow-ups are stored in the order of their jobs.
+  local is_ack = contains('ak', verdict.kind)
+  if needs_worker or is_ack and rules_of(state).running == 1 or aside_in(state).count >= ${MAX_SET_ASIDE} then
+    fail(refusal)
+  end
   local key = state.keys and not verdict.keeps_turn and select(2, marks(record))
+  -- Touching the line also lets its next job run.
+  if key and (line_of(state, key).most or state.most) == 1 and is_ack then key = nil end
   local own = 'aside:' .. whole(places(state, 1)) .. ':' .. (key or '')
   count_aside(aside_in(state), own, 1)
-  -- The next job of its key may run now.
-  if key then line_of(state, key) end
-  verdict.slot = 1
-  verdict.continues = nil
+  for _, one in ipairs({verdict, verdict.otherwise}) do
+    one.slot = 1
+    one.continues = nil
+  end
   if contains('rf', verdict.kind) then verdict.due = now() + verdict.number end
   store({'ZADD', LEASES, next_try_at(verdict), own}, {'ZREM', LEASES, own},
     {'SET', PREFIX .. 'verdict:' .. own, cjson.encode(verdict), 'PX', '${KEEP_VERDICT_MS}'},
@@ -90,8 +98,8 @@ local function try_again(id)
   if verdict.due then verdict.number = math.max(0, verdict.due - now()) end
   local refusal = optional(function()
     count_aside(aside_in(state), id, -1)
-    if verdict.kind then settle_in(id, {verdict}) end
-    -- The job has got a signal that its handler must see, or its verdict is gone.
+    if verdict.kind and settle_in(id, {verdict}) == 'u' then settle_in(id, {verdict.otherwise}) end
+    -- Its verdict has expired, or a stopped script has stored only a part.
     if call('ZSCORE', LEASES, id) then take_back(id, true) end
     on_commit({'UNLINK', key})
     state.has_caught_up = true

@@ -33,6 +33,7 @@ import { lua } from "./lua.ts";
  * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,
  *   `SIZE|ID` of its group or `''`, and the two that `add` takes.
  * - `+`: the JSON of the text to save with the job. After `&`, it is appended.
+ * - `/`: `Settlement.otherwise`, which is a whole verdict. Its arguments come last.
  *
  * The result has a letter for each verdict, `d` done, `l` lost or `u` unseen, or one capital letter for all.
  * `K` is a `D` for which this call has kept all jobs. After saves, the length of the lease's list follows.
@@ -58,6 +59,7 @@ local function read_verdict()
     verdict.follow_ups[i] = {queue = arg(), window = arg(), group = arg(), when = arg(), record = arg()}
   end
   if string.sub(text, -1) == '+' then verdict.saved = arg() end
+  verdict.otherwise = contains(text, '/') and read_verdict()
   verdict.is_appended = contains(text, '&')
   return verdict
 end

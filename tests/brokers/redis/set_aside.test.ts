@@ -5,7 +5,7 @@ import { MAX_SET_ASIDE } from "../../../adapters/redis/scripts/set_aside.ts";
 import { createJobs, PermanentError, queue } from "../../../runtimes/app/mod.ts";
 import { eventually } from "../../support/eventually.ts";
 import { passRedisTime } from "../../support/redis_clock.ts";
-import { redisForFile } from "../../support/redis_fixture.ts";
+import { LONG, redisForFile } from "../../support/redis_fixture.ts";
 import { FEATURES, newWorld, SCENARIOS } from "../../support/redis_scenarios.ts";
 import { StopTally, stopAtEachWrite } from "../../support/redis_stops.ts";
 import { upstashForFile } from "../../support/upstash_model.ts";
@@ -113,6 +113,54 @@ test("a run whose wait has no room keeps its steps, and gets its signal", async 
   await app.signal(orders, "one", "delivered", "Zoë");
   await drainLater(app);
   expect([steps, await app.result(orders, "one")]).toEqual([["charge", "ship"], "Zoë"]);
+});
+
+test.each([
+  ["signal", ["charge", "ship"]],
+  ["cancel", ["charge", "ship", "undo ship", "undo charge"]],
+])("a run whose end has no room keeps its last step through a %s", async (verb, expected) => {
+  const effects = [];
+  const orders = queue("orders").workflow(
+    async (run) => {
+      for (const name of ["charge", "ship"])
+        await run.step(name, () => effects.push(name), { undo: () => void effects.push(`undo ${name}`) });
+    },
+    { maxAttempts: 1 },
+  );
+  const app = appOf(orders);
+  await app.enqueue(orders, {}, { id: "one" });
+  upstash.fullKey = "eddy:{orders}:done";
+  await app.drain();
+  await (verb === "cancel" ? app.cancel(orders, "one") : app.signal(orders, "one", "late", 1));
+  await drainLater(app);
+  upstash.fullKey = undefined;
+  await drainLater(app);
+  expect([effects, await app.counts(orders)]).toEqual([expected, NONE]);
+});
+
+test("under a key's limit of 1, an older result does not replace a newer one", async () => {
+  const options = { keepDone: { for: "1 day" }, limits: { perKey: { running: 1 } } };
+  const syncs = queue("syncs").handle(({ body }) => body, options);
+  const app = appOf(syncs);
+  for (const body of [1, 2]) {
+    upstash.fullKey = body === 1 ? "eddy:{syncs}:done" : undefined;
+    await app.enqueue(syncs, body, { id: "acme", key: "acme", unique: "latest" });
+    await app.drain();
+  }
+  await drainLater(app);
+  expect(await app.result(syncs, "acme")).toBe(2);
+});
+
+test("a move takes such a job only with its outcome", async () => {
+  const { app } = await failing([-1]);
+  await app.drain();
+  const source = upstash.connect().queue("work", LONG);
+  await source.open();
+  await passRedisTime(redis.server, HOUR);
+  expect(await source.moveOut(9)).toBeUndefined();
+  upstash.fullKey = undefined;
+  await passRedisTime(redis.server, HOUR);
+  expect((await source.moveOut(9)).jobs).toMatchObject([{ id: "job-1", diedAt: expect.any(Number) }]);
 });
 
 test("with too many such jobs the queue waits, and then goes on by itself", async () => {
