@@ -17,6 +17,7 @@ import { peeked, withRecord } from "../peeked.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { CombinedChanges } from "../state/combined.ts";
 import type { Groups } from "./groups.ts";
+import { hasKeptId } from "./kept_ids.ts";
 import { type Lookup, USE_INDEX } from "./lookup.ts";
 import {
   cancelled,
@@ -107,7 +108,10 @@ export class NatsSingleJobs {
     // A newer job keeps the id.
     if (only && uid !== undefined && hasOwnId(uid) && (await lookup.find(api, id).catch(() => true)))
       return state;
-    if (uid !== undefined && hasOwnId(uid) && state !== "done") await freeIds(queue, api, [{ id, messages }]);
+    if (uid === undefined || !hasOwnId(uid) || state === "done") return state;
+    // A cancel also ends the window of a newer job that is done, as on other brokers.
+    const hadWindow = !only && hasKeptId(uid) && (await this.#deps.results.endWindow(api, id));
+    await freeIds(queue, api, [{ id, messages: hadWindow ? [] : messages }]);
     return state;
   }
 
