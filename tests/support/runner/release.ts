@@ -22,6 +22,8 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   ai: ["surfaces/ai"],
   scenarios: ["brokers/scenarios", "explore/simulation"],
   redis: ["brokers/redis"],
+  full: ["brokers/full"],
+  "nats-keys": ["brokers/nats/keys", "brokers/nats/programs"],
   nats: ["brokers/nats"],
   brokers: ["brokers"],
   surfaces: ["surfaces"],
