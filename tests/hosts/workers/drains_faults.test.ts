@@ -265,7 +265,7 @@ test("the doctor says that EDDY_QUEUE runs no jobs of another broker", async () 
 test("a drain that NATS refuses reaches onError", async () => {
   await using broker = await BROKERS.NATS();
   await using app = await deploy(broker, {
-    vars: { HANDLER: '{"limits":{"perKey":{"rate":{"jobs":1,"per":"1s"}}}}' },
+    vars: { HANDLER: '{"limits":{"perKey":{"running":101}}}' },
   });
   expect(await app.workerd.scheduled()).toBe("ok");
   await app.saw("error.store");

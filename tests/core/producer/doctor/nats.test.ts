@@ -56,12 +56,16 @@ test("the state streams of scratch queues are counted and deleted", async () => 
   expect(await nats.streams()).toEqual([]);
 });
 
-test("a state stream that is nearly full", async () => {
+test("a state stream that has one byte left", async () => {
   await using nats = await startNatsAccount({ config: "" });
   await queueWithJobs(nats.connect({ index: true }), "emails");
   const stream = (await nats.streams()).find(({ config }) => config.name === "EDDY_STATE_emails");
   await nats.edit("EDDY_STATE_emails", { max_bytes: stream!.state.bytes + 1 });
-  expectProblems(await examine(nats.connect()), /^warning capacity: .*full: EDDY_STATE_emails\./);
+  expectProblems(
+    await examine(nats.connect()),
+    /^warning capacity: .*full: EDDY_STATE_emails\./,
+    /^warning backlog: Queue emails: The NATS stream EDDY_STATE_emails is full/,
+  );
 });
 
 test("an account without a free stream", async () => {
