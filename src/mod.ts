@@ -171,4 +171,4 @@ export type {
   RunStatus,
   UnreadMessage,
 } from "./workflow/journal/details.ts";
-export type { SendOptions, SendResult } from "./workflow/sending.ts";
+export type { SendOptions, SendResult } from "./workflow/send_message.ts";

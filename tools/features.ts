@@ -12,7 +12,7 @@ import { RabbitMqBroker } from "../adapters/rabbitmq/mod.ts";
 import { RedisBroker } from "../adapters/redis/mod.ts";
 import { bunSqlite } from "../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../adapters/sqlite/mod.ts";
-import { DurableObjectBroker } from "../runtimes/workers/objects/broker.ts";
+import { DurableObjectBroker } from "../runtimes/workers/objects/queue/remote_broker.ts";
 import { CloudflareQueues } from "../runtimes/workers/queues/broker.ts";
 import type { Broker, BrokerQueue, Capability } from "../src/broker.ts";
 import { defaultSettings } from "../src/define/queue.ts";

@@ -7,10 +7,10 @@
 
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Command } from "../runtimes/cli/command.ts";
-import { ENV_FLAGS } from "../runtimes/cli/env_files.ts";
-import { currentFlags, type Flag } from "../runtimes/cli/flags.ts";
+import { currentFlags, type Flag } from "../runtimes/cli/input/flags.ts";
 import { COMMANDS } from "../runtimes/cli/main.ts";
 import { PARTITION_FLAGS } from "../runtimes/cli/partitions/choice.ts";
+import { ENV_FLAGS } from "../runtimes/cli/process/env_files.ts";
 import { QUEUE_FLAGS } from "../runtimes/cli/queue_command.ts";
 import { type OpenApi, openApi } from "./openapi/document.ts";
 import { ERRORS } from "./openapi/errors.ts";

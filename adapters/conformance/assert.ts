@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { that } from "../../src/producer/doctor/cases/assert.ts";
+import { that } from "../../src/doctor/cases/assert.ts";
 
-export * from "../../src/producer/doctor/cases/assert.ts";
+export * from "../../src/doctor/cases/assert.ts";
 
 /** Fails unless the promise rejects with an error of this name, whose message contains these words. */
 export async function rejects(

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { ConformanceCase } from "./case.ts";
 import { adminCases } from "./cases/admin.ts";
 import { appendCases } from "./cases/append.ts";
 import { bodyCases } from "./cases/bodies.ts";
@@ -35,6 +34,7 @@ import { settleCases } from "./cases/settle.ts";
 import { signalCases } from "./cases/signals.ts";
 import { unseenSignalCases } from "./cases/unseen_signals.ts";
 import { urgentSignalCases } from "./cases/urgent_signals.ts";
+import type { ConformanceCase } from "./run_cases.ts";
 
 export const cases: readonly ConformanceCase[] = [
   ...claimCases,

@@ -4,9 +4,7 @@
  *
  * @module
  */
-export { NO_MEMBERS, tiesOf, withHeader, writeMembership } from "../../src/job/groups/headers.ts";
-export { ackOfMember } from "../../src/job/groups/nesting.ts";
-export { toSavedFollowUp } from "../../src/job/saved.ts";
+
 export {
   comeBackWhole,
   DELAY,
@@ -21,4 +19,7 @@ export {
   type SharedCase,
   UNIQUE_LATEST,
   UNIQUE_UNTIL_STARTED,
-} from "../../src/producer/doctor/cases/shared.ts";
+} from "../../src/doctor/cases/shared.ts";
+export { NO_MEMBERS, tiesOf, withHeader, writeMembership } from "../../src/job/groups/headers.ts";
+export { ackOfMember } from "../../src/job/groups/nesting.ts";
+export { toSavedFollowUp } from "../../src/job/saved.ts";

@@ -12,8 +12,8 @@ import {
   type NewGroup,
   type NewJob,
 } from "../../src/broker.ts";
-import { LONG_MS } from "./case.ts";
 import { ackOfMember, NO_MEMBERS, tiesOf, toSavedFollowUp, withHeader, writeMembership } from "./core.ts";
+import { LONG_MS } from "./run_cases.ts";
 import { idsOf, job, settle, takeOne } from "./steps.ts";
 
 interface GroupShape extends Partial<GroupPolicy> {

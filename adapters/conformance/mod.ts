@@ -21,10 +21,12 @@
  *
  * @module
  */
-import { applies, checkDeclared, type EngineUnderTest, type Harness, runCase } from "./case.ts";
+
 import { cases } from "./cases.ts";
+import { applies, checkDeclared, type EngineUnderTest, type Harness, runCase } from "./run_cases.ts";
 
 export { ConformanceFailure } from "./assert.ts";
+export { cases } from "./cases.ts";
 export {
   applies,
   type CaseContext,
@@ -36,8 +38,7 @@ export {
   type OpenOptions,
   type QueuePair,
   runCase,
-} from "./case.ts";
-export { cases } from "./cases.ts";
+} from "./run_cases.ts";
 
 /** Registers one test with a test runner. */
 export type RegisterTest = (name: string, run: () => Promise<void>) => unknown;

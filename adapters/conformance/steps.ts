@@ -4,9 +4,9 @@
  * @module
  */
 import type { BrokerQueue, Delivery, QueueSizes } from "../../src/broker.ts";
-import { take } from "../../src/producer/doctor/cases/steps.ts";
+import { take } from "../../src/doctor/cases/steps.ts";
 
-export * from "../../src/producer/doctor/cases/steps.ts";
+export * from "../../src/doctor/cases/steps.ts";
 
 /**
  * Claims until `count` jobs that are due have come, and gives up after five seconds. The timers of a busy

@@ -15,12 +15,12 @@ import type {
 import { checkedQueue } from "../kit/checked_queue.ts";
 import type { Diagnostics } from "../kit/core.ts";
 import { registerWarnings } from "../kit/warnings.ts";
-import { JetStreamApi } from "./api.ts";
-import { natsDiagnostics } from "./diagnostics.ts";
-import { writeDrainNote } from "./drain_note.ts";
-import { type NatsLibrary, useLibrary } from "./library.ts";
-import { NatsLink } from "./link.ts";
-import { queuesAmong } from "./names.ts";
+import { natsDiagnostics } from "./admin/diagnostics.ts";
+import { writeDrainNote } from "./admin/drain_note.ts";
+import { JetStreamApi } from "./connection/jetstream_api.ts";
+import { type NatsLibrary, useLibrary } from "./connection/library.ts";
+import { NatsLink } from "./connection/link.ts";
+import { surveyQueue } from "./delivery/survey.ts";
 import {
   ignoredParameters,
   type NatsBrokerOptions,
@@ -29,7 +29,7 @@ import {
 } from "./options.ts";
 import { NatsQueue, QueueParts } from "./queue.ts";
 import { NatsQueueState } from "./queue_state.ts";
-import { surveyQueue } from "./survey.ts";
+import { queuesAmong } from "./streams/names.ts";
 
 const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "waits",

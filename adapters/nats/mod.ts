@@ -56,10 +56,10 @@
  * - *Killed servers.* A server that is killed forgets the acks and counts of its last few hundred
  *   milliseconds. Those jobs run again. After a normal shutdown, it forgets only acks that it confirmed
  *   during the shutdown. A few acked messages may stay forever: they count as held, and nobody gets them.
- *   nats-server 2.10 can also forget a stream's last sequence. See `skipped_jobs.ts`.
+ *   nats-server 2.10 can also forget a stream's last sequence. See `streams/skipped_jobs.ts`.
  * - *Ids.* The server forgets an id `dedupeWindow` after the enqueue, even if the job still waits or runs.
  *   Only a tracked job keeps its id, through its record, so a delayed job with an id of your own is tracked.
- *   All programs share one window: see `dedupe_window.ts`. For a window of 0, see `tracking/reused_ids.ts`.
+ *   All programs share one window: see `streams/dedupe_window.ts`. For a window of 0, see `ids/reused_ids.ts`.
  * - *Restarted servers.* They know only the ids of messages that still exist. So a job with the id of a
  *   finished one can be enqueued again. The server has the ids of all jobs of the last `dedupeWindow` in
  *   memory.
@@ -69,9 +69,9 @@
  *
  * ## The code
  *
- * A job passes through `enqueue.ts`, `claim.ts` with `pull.ts`, `leases.ts`, and `settle.ts`. `link.ts` finds
- * a server, and `session.ts` is one connection to it. `provisioning.ts` creates and checks streams.
- * `survey.ts` and `contents.ts` find the work without listing all that waits. `tracking/`, `schedules/`,
+ * A job passes through `enqueue/enqueue.ts`, `delivery/claim.ts` with `delivery/pull.ts`, `delivery/leases.ts`, and `delivery/settle.ts`. `connection/link.ts` finds
+ * a server, and `connection/session.ts` is one connection to it. `streams/provisioning.ts` creates and checks streams.
+ * `delivery/survey.ts` and `streams/contents.ts` find the work without listing all that waits. `tracking/`, `schedules/`,
  * `limits/`, `running/`, `keys/` and `unique/` build on the compare-and-set of `state/`.
  *
  * Requests use the core API of nats.ws. Its JetStream client gives each request a timer of its own, and
@@ -80,11 +80,11 @@
  * @module
  */
 import { BaseNatsBroker } from "./broker.ts";
+import { tcpTransport } from "./connection/tcp.ts";
 import type { NatsBrokerOptions } from "./options.ts";
-import { tcpTransport } from "./tcp.ts";
 import { NATS_WS } from "./websocket_broker.ts";
 
-export { type ConnectFailure, NatsConnectError } from "./dial_failure.ts";
+export { type ConnectFailure, NatsConnectError } from "./connection/dial_failure.ts";
 export type { NatsBrokerOptions, NatsSource } from "./options.ts";
 
 /**

@@ -28,18 +28,18 @@ import type {
   StoredGroup,
   Watch,
 } from "../../src/broker.ts";
-import { Admin } from "./admin.ts";
-import type { JetStreamApi } from "./api.ts";
-import { NatsClaims } from "./claims.ts";
-import { readDrainNote } from "./drain_note.ts";
+import { readDrainNote } from "./admin/drain_note.ts";
+import { Admin } from "./admin/manage.ts";
+import { moveIn } from "./admin/move_in.ts";
+import { Moving } from "./admin/move_out.ts";
+import type { JetStreamApi } from "./connection/jetstream_api.ts";
+import { NatsClaims } from "./delivery/claim_registry.ts";
+import { Settling } from "./delivery/settle.ts";
 import { findFull } from "./full/diagnosis.ts";
 import { listKeyLimits, writeKeyLimit } from "./keys/key_limits.ts";
 import { checkRunningPerKey } from "./limits/throttle.ts";
-import { moveIn } from "./move_in.ts";
-import { Moving } from "./moving.ts";
-import { Provisioning } from "./provisioning.ts";
 import type { NatsQueueState } from "./queue_state.ts";
-import { Settling } from "./settle.ts";
+import { Provisioning } from "./streams/provisioning.ts";
 import { Tracking } from "./tracking/tracking.ts";
 import { watchJob } from "./tracking/watch.ts";
 

@@ -16,7 +16,7 @@ import {
   usernamePasswordAuthenticator,
 } from "nats.ws";
 import { BaseNatsBroker } from "./broker.ts";
-import type { NatsLibrary } from "./library.ts";
+import type { NatsLibrary } from "./connection/library.ts";
 import type { NatsBrokerOptions } from "./options.ts";
 
 export const NATS_WS: NatsLibrary = {

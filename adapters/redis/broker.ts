@@ -10,10 +10,10 @@ import { checkedQueue, closedError } from "../kit/checked_queue.ts";
 import { BrokerError, type Diagnostics } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import { registerWarnings } from "../kit/warnings.ts";
-import type { RedisConnection } from "./connection.ts";
-import { redisDiagnostics } from "./diagnostics.ts";
+import { redisDiagnostics } from "./admin/diagnostics.ts";
+import type { RedisConnection } from "./connection/connection.ts";
+import { noteDrain, surveyQueues } from "./delivery/survey.ts";
 import { RedisQueue } from "./queue.ts";
-import { noteDrain, surveyQueues } from "./survey.ts";
 
 /** The part of the Redis brokers that is the same over HTTP and TCP. */
 export abstract class BaseRedisBroker implements Broker {

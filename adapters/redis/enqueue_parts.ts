@@ -6,8 +6,8 @@
 
 import { type NewGroup, type NewJob, PARENT_HEADER } from "../../src/broker.ts";
 import { fromSavedFollowUp, writeCounts } from "../kit/core.ts";
-import { newRecord } from "./record.ts";
-import { MAX_STEP_JOBS, stepsFor } from "./steps.ts";
+import { MAX_STEP_JOBS, stepsFor } from "./connection/steps.ts";
+import { newRecord } from "./format/job_record.ts";
 
 /** Room for everything in a request but the jobs: the script, keys and ids. */
 export const OVERHEAD_BYTES = 90_000;
@@ -26,7 +26,7 @@ export function wholeMs(ms: number): string {
   return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER));
 }
 
-/** Returns a job as the two arguments that `add` in `scripts/add.ts` takes: its delay and its record. */
+/** Returns a job as the two arguments that `add` in `scripts/enqueue/add.ts` takes: its delay and its record. */
 export function jobArgs(job: NewJob): [string, string] {
   const lasting = job.replacesDone ? `r${job.replacesDone.doneAt}` : "u";
   const unique = job.dedupe ? (job.unique === undefined ? lasting : UNIQUE_MARKS[job.unique]) : "";
@@ -36,7 +36,7 @@ export function jobArgs(job: NewJob): [string, string] {
   return [`${wholeMs(job.delayMs)}${marks}${texts ? JSON.stringify(texts) : ""}`, newRecord(job)];
 }
 
-/** Returns a group as `open_group` in `scripts/groups.ts` takes it. */
+/** Returns a group as `open_group` in `scripts/messages/groups.ts` takes it. */
 export function groupText(group: NewGroup): string {
   const { id, counts, moving, onDead, onCancelled, outer } = group;
   const { queue, job, dedupeWindowMs } = fromSavedFollowUp(group.whenDone);

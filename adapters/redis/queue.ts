@@ -38,8 +38,13 @@ import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 import { markExpired } from "../kit/expiry.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
-import type { RedisClient } from "./client.ts";
-import type { RedisConnection } from "./connection.ts";
+import { changeGroup, listGroups } from "./admin/groups.ts";
+import { clearJobs, redriveJobs } from "./admin/manage.ts";
+import { movedArgs, readBatch } from "./admin/move.ts";
+import { peekJobs, readPeeked } from "./admin/peek.ts";
+import { searchById } from "./admin/search.ts";
+import { readFull, readOverdue, readSizes } from "./admin/sizes.ts";
+import type { RedisConnection } from "./connection/connection.ts";
 import {
   type EvictionInfo,
   evictionBaseline,
@@ -48,19 +53,19 @@ import {
   readEvictionInfo,
   restartWarning,
   VANISHED,
-} from "./data_loss.ts";
+} from "./connection/data_loss.ts";
+import { describeFull, KEY_FULL, missingRights, RequestFailure } from "./connection/errors.ts";
+import { PermissionCheck } from "./connection/permissions.ts";
+import { MAX_STEP_JOBS, type ScriptCaller } from "./connection/steps.ts";
+import type { RedisClient } from "./connection/transport.ts";
+import { deliverMessages, hasMessages } from "./delivery/messages.ts";
+import { HOLDS_ID, type ListLengths, planSettlements, tokensOf } from "./delivery/settle.ts";
+import { type RedisSource, sourceArgs } from "./delivery/sources.ts";
+import { watchSource } from "./delivery/watch.ts";
 import { countJobs, exceedsRequest, splitIntoParts, splitIntoSteps } from "./enqueue_parts.ts";
-import { describeFull, KEY_FULL, missingRights, RequestFailure } from "./errors.ts";
-import { changeGroup, listGroups } from "./groups.ts";
-import { clearJobs, redriveJobs } from "./manage.ts";
-import { deliverMessages, hasMessages } from "./messages.ts";
-import { movedArgs, readBatch } from "./moving.ts";
-import { peekJobs, readPeeked } from "./peek.ts";
-import { PermissionCheck } from "./permissions.ts";
-import { queryArgs, readPage, readSummary, writeArgs } from "./queue_records.ts";
-import { readRecord } from "./record.ts";
-import { SETTLED } from "./scripts/head.ts";
-import { historyArgs } from "./scripts/history.ts";
+import { readRecord } from "./format/job_record.ts";
+import { queryArgs, readPage, readSummary, writeArgs } from "./format/queue_records.ts";
+import { SETTLED } from "./scripts/base/head.ts";
 import {
   ABANDON,
   ENQUEUE,
@@ -76,13 +81,8 @@ import {
   STAGE,
   WATCH_JOB,
 } from "./scripts/mod.ts";
-import { searchById } from "./search.ts";
+import { historyArgs } from "./scripts/storage/history.ts";
 import type { ResolvedRedisOptions } from "./settings.ts";
-import { HOLDS_ID, type ListLengths, planSettlements, tokensOf } from "./settlements.ts";
-import { readFull, readOverdue, readSizes } from "./sizes.ts";
-import { type RedisSource, sourceArgs } from "./sources.ts";
-import { MAX_STEP_JOBS, type ScriptCaller } from "./steps.ts";
-import { watchSource } from "./watch.ts";
 
 /** The most dead letters that one request deletes. */
 const MAX_DELETED_AT_ONCE = 20;
@@ -711,7 +711,7 @@ export function rulesText(rules: QueueRules | undefined): string {
   return JSON.stringify(rules, (_, value) => (value === Infinity ? undefined : value));
 }
 
-/** Returns the result for a renewed lease. `scripts/stopping.ts` describes the cancelled jobs. */
+/** Returns the result for a renewed lease. `scripts/delivery/stopping.ts` describes the cancelled jobs. */
 function heldLease(leaseId: string, cancelled: unknown): RenewResult {
   if (typeof cancelled !== "string") return "held";
   const mine = cancelled.split(" ").filter((one) => one.startsWith(`${leaseId}|`));

@@ -7,7 +7,7 @@ import * as v from "valibot";
 import { callable, InvalidOptionError, milliseconds, oneOf, options, whole } from "../kit/core.ts";
 import { checkOptions, textLike } from "../kit/options.ts";
 import { warnOnConsole } from "../kit/warnings.ts";
-import { type RedisSources, SOURCES_SCHEMA } from "./sources.ts";
+import { type RedisSources, SOURCES_SCHEMA } from "./delivery/sources.ts";
 
 export interface RedisSettings {
   /** The beginning of all keys: letters, digits and `_ . : -`. Default `eddy`. */

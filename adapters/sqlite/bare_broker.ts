@@ -1,15 +1,15 @@
 /**
  * The broker inside a queue's Durable Object. Its bundle lacks the parts of `SqliteBroker` that only users
- * and files need: the checks of options, the list of queues, diagnostics, and `file_support.ts`.
+ * and files need: the checks of options, the list of queues, diagnostics, and `connection/file_support.ts`.
  *
  * @module
  */
 import type { Broker } from "../../src/broker.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";
-import type { SqliteConnection } from "./connection.ts";
+import type { SqliteConnection } from "./connection/connection.ts";
+import { Watchers } from "./delivery/watcher.ts";
 import { SqliteQueue } from "./queue.ts";
-import { Watchers } from "./watcher.ts";
 
 /** Returns a broker on a database that no other process uses. Does no I/O. */
 export function bareBroker(connection: SqliteConnection, wallNow: () => number): Broker {

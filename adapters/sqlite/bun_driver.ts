@@ -4,10 +4,10 @@
  * @module
  */
 import type { Database, Statement } from "bun:sqlite";
-import type { SqlRow, SqlSource, SqlStatement, SqlValue } from "./driver.ts";
-import { type FileDatabase, fileSource, type SqliteFileOptions } from "./file.ts";
+import type { SqlRow, SqlSource, SqlStatement, SqlValue } from "./connection/driver.ts";
+import { type FileDatabase, fileSource, type SqliteFileOptions } from "./connection/file.ts";
 
-export type { SqliteFileOptions } from "./file.ts";
+export type { SqliteFileOptions } from "./connection/file.ts";
 
 /**
  * Returns the database in a file. It uses WAL, so readers never wait and several processes can share the

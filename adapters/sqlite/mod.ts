@@ -35,8 +35,8 @@
  *   NULL if it takes no part in that, for example because it is delayed.
  * - `saved`: the text that was last saved with the job. While the job is held, `eddy_appends` may have more.
  * - `retry_at`: the `due_at` of its last retry. A change of its key's rate does not shorten that delay.
- * - `mailbox`: its row of `eddy_mailboxes`, if it has signals or has waited for some. See `mailbox_rows.ts`.
- * - `urgent`: 1 while a signal lets it past the rates. See `urgent.ts`.
+ * - `mailbox`: its row of `eddy_mailboxes`, if it has signals or has waited for some. See `messages/mailbox_rows.ts`.
+ * - `urgent`: 1 while a signal lets it past the rates. See `limits/urgent.ts`.
  *
  * `eddy_history` has the `first` entry of each queue's history, and the `later` ones as JSON.
  *
@@ -57,7 +57,7 @@
  * of acked jobs that had signals.
  *
  * `eddy_records` has the records, such as schedules. The column `records` of `eddy_queues` sums them up for
- * claims. The table also has the limits of single keys. See `key_limits.ts`.
+ * claims. The table also has the limits of single keys. See `limits/key_limits.ts`.
  *
  * `eddy_buffer` is empty, except in a Durable Object. See `buffer/mod.ts`.
  *
@@ -107,15 +107,15 @@ import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/b
 import { checkedQueue } from "../kit/checked_queue.ts";
 import { callable, type Diagnostics, having, isRecord, options } from "../kit/core.ts";
 import { checkOptions } from "../kit/options.ts";
+import { sqliteDiagnostics } from "./admin/diagnostics.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";
-import { SqliteConnection } from "./connection.ts";
-import { sqliteDiagnostics } from "./diagnostics.ts";
-import type { SqlSource } from "./driver.ts";
-import { FILE_SUPPORT } from "./file_support.ts";
+import { SqliteConnection } from "./connection/connection.ts";
+import type { SqlSource } from "./connection/driver.ts";
+import { FILE_SUPPORT } from "./connection/file_support.ts";
+import { Watchers } from "./delivery/watcher.ts";
 import { SqliteQueue } from "./queue.ts";
-import { Watchers } from "./watcher.ts";
 
-export type { OpenDatabase } from "./callers_driver.ts";
+export type { OpenDatabase } from "./connection/callers_driver.ts";
 export {
   type SqlDriver,
   SqlRefusal,
@@ -125,8 +125,8 @@ export {
   type SqlTrouble,
   SqlUnavailable,
   type SqlValue,
-} from "./driver.ts";
-export { enqueueSync, type ObjectStorageWithAlarm } from "./enqueue_sync.ts";
+} from "./connection/driver.ts";
+export { enqueueSync, type ObjectStorageWithAlarm } from "./enqueue/enqueue_sync.ts";
 
 export interface SqliteBrokerOptions {
   /** The database, such as `bunSqlite({ file })`. Opened by the first `open()` of a queue. */

@@ -8,10 +8,16 @@
  * @module
  */
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { SqlRefusal, type SqlRow, type SqlSource, type SqlStatement, type SqlValue } from "./driver.ts";
-import { type FileDatabase, fileSource, type SqliteFileOptions } from "./file.ts";
+import {
+  SqlRefusal,
+  type SqlRow,
+  type SqlSource,
+  type SqlStatement,
+  type SqlValue,
+} from "./connection/driver.ts";
+import { type FileDatabase, fileSource, type SqliteFileOptions } from "./connection/file.ts";
 
-export type { SqliteFileOptions } from "./file.ts";
+export type { SqliteFileOptions } from "./connection/file.ts";
 
 /**
  * Returns the database in a file. It uses WAL, so readers never wait and several processes can share the

@@ -35,30 +35,37 @@ import { absentError } from "../kit/checked_queue.ts";
 import { messageForPending, shownPending } from "../kit/groups.ts";
 import { isEnd } from "../kit/job_listeners.ts";
 import { looseLimits } from "../kit/offers.ts";
-import { cancelJob } from "./cancel.ts";
-import { claimJobs } from "./claim.ts";
-import { wholeMs } from "./clock.ts";
-import type { SqliteConnection } from "./connection.ts";
-import { clearDone, countDone, forgetDone } from "./done.ts";
-import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./enqueue.ts";
-import { ALL_STATES, type FoundRow, findJob } from "./find.ts";
-import { changeGroup, groupHolding, listGroups } from "./groups.ts";
-import { addToHistory, historyOf } from "./history.ts";
-import { overdueIn, peekedJobOf, peekJobs, sizesOf } from "./inspect.ts";
-import { limitedKeys, limitKey } from "./key_limits.ts";
-import { abandonLease, extendLease } from "./leases.ts";
-import { pauseQueue, setRules } from "./limits.ts";
-import { deliverMessages, dropMessages } from "./messages.ts";
-import { moveIn, moveOut } from "./moving.ts";
-import { oversizedIn, type SmallerVerdict, smallerVerdicts } from "./oversized.ts";
-import { readRecords, recordSummary, writeRecords } from "./records.ts";
-import { isSearch, searchJobs } from "./search.ts";
-import { type AddFollowUp, addsRows, makingRoom, needsRoom, settleAll, withoutKeep } from "./settle.ts";
-import { signalJob } from "./signals.ts";
-import { Slices } from "./slices.ts";
-import { type Statements, Tables } from "./statements.ts";
-import { belowLast, clearRelatives, clearSlice, drawLine, redriveSlice, runJobNow } from "./tend.ts";
-import type { Watchers } from "./watcher.ts";
+import { cancelJob } from "./admin/cancel.ts";
+import { ALL_STATES, type FoundRow, findJob } from "./admin/find.ts";
+import { overdueIn, peekedJobOf, peekJobs, sizesOf } from "./admin/inspect.ts";
+import { belowLast, clearRelatives, clearSlice, drawLine, redriveSlice, runJobNow } from "./admin/manage.ts";
+import { moveIn, moveOut } from "./admin/move.ts";
+import { isSearch, searchJobs } from "./admin/search.ts";
+import { Slices } from "./admin/slices.ts";
+import type { SqliteConnection } from "./connection/connection.ts";
+import { claimJobs } from "./delivery/claim.ts";
+import { abandonLease, extendLease } from "./delivery/leases.ts";
+import {
+  type AddFollowUp,
+  addsRows,
+  makingRoom,
+  needsRoom,
+  settleAll,
+  withoutKeep,
+} from "./delivery/settle.ts";
+import type { Watchers } from "./delivery/watcher.ts";
+import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./enqueue/enqueue.ts";
+import { limitedKeys, limitKey } from "./limits/key_limits.ts";
+import { pauseQueue, setRules } from "./limits/rules.ts";
+import { deliverMessages, dropMessages } from "./messages/deliver.ts";
+import { changeGroup, groupHolding, listGroups } from "./messages/groups.ts";
+import { signalJob } from "./messages/signals.ts";
+import { wholeMs } from "./tables/clock.ts";
+import { clearDone, countDone, forgetDone } from "./tables/done.ts";
+import { addToHistory, historyOf } from "./tables/history.ts";
+import { oversizedIn, type SmallerVerdict, smallerVerdicts } from "./tables/oversized.ts";
+import { readRecords, recordSummary, writeRecords } from "./tables/records.ts";
+import { type Statements, Tables } from "./tables/statements.ts";
 
 /** The largest body, if the driver allows it. */
 export const MAX_BODY_BYTES = 16 * 1024 * 1024;

@@ -1,7 +1,7 @@
 import type { QueueRules } from "../../src/broker.ts";
 import type { PerLevel } from "../kit/levels.ts";
 import type { RecentDeliveries } from "../kit/rate.ts";
-import type { SqlRow } from "./driver.ts";
+import type { SqlRow } from "./connection/driver.ts";
 
 /** The column `paused` of a queue that is paused until a resume. Other pauses have the time of their end. */
 export const UNTIL_RESUME = 1;
@@ -14,7 +14,7 @@ export interface QueueRow {
   /** The version of the main record and the first due time of all records, as a JSON array. */
   readonly records: string | undefined;
   readonly rules: QueueRules;
-  /** True if the stored rules are a stand-in. See `letOlderWorkersCall` in keys.ts. */
+  /** True if the stored rules are a stand-in. See `letOlderWorkersCall` in limits/keys.ts. */
   hasStandIn: boolean;
   /** True if the queue has ever had a limit of a single key. */
   readonly hasKeyLimits: boolean;

@@ -3,9 +3,10 @@
  *
  * @module
  */
-import type { DashboardOptions } from "./dashboard_route.ts";
+
 import type { ObjectClass, RouteHandler } from "./host.ts";
 import type { BaseJobs } from "./jobs.ts";
+import type { DashboardOptions } from "./routes/dashboard.ts";
 
 /** An app's jobs. With the option `partitions`, call a producer's methods on `jobs.for(key)`. */
 export interface Jobs extends BaseJobs {

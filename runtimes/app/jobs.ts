@@ -23,19 +23,25 @@ import { isRecord, options, validate } from "../../src/util/validate.ts";
 import { BUDGET_LIMITS, checkedBudget, chosenQueues, QUEUE_NAMES } from "../../src/worker/drain/options.ts";
 import { consoleLog } from "../platform/shared/console_log.ts";
 import { harmless } from "../platform/workers/console_log.ts";
-import { copy, copyJob } from "./arguments.ts";
-import { type CronOptions, cronRoute } from "./cron_route.ts";
 import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
-import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
-import { NestedDrains } from "./nested_drains.ts";
-import { forOneKey } from "./one_key.ts";
-import { apiToken, type GivenOptions, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
-import type { Partitions } from "./partition_options.ts";
-import { type PartitionedHost, partitionedHost, partitionRequired } from "./partitioned_host.ts";
-import { reportingSettings } from "./routes.ts";
+import {
+  apiToken,
+  type GivenOptions,
+  type JobsOptions,
+  resolveSettings,
+  type Settings,
+} from "./options/options.ts";
+import type { Partitions } from "./options/partitions.ts";
+import { type PartitionedHost, partitionedHost, partitionRequired } from "./partitions/host.ts";
+import { forOneKey } from "./partitions/one_key.ts";
+import { copy, copyJob } from "./producer/arguments.ts";
+import { lazyProducer, type ProducerMethods } from "./producer/lazy_producer.ts";
+import { type CronOptions, cronRoute } from "./routes/cron.ts";
+import { reportingSettings } from "./routes/guards.ts";
 import { TEST_SEAM, type TestSeam } from "./test_seam.ts";
-import { unlistedHandlerCheck } from "./unlisted_handlers.ts";
-import { type Waking, waking, watchedHost } from "./waking.ts";
+import { NestedDrains } from "./waking/nested_drains.ts";
+import { type Waking, waking, watchedHost } from "./waking/triggers.ts";
+import { unlistedHandlerCheck } from "./warnings/undeclared_queues.ts";
 
 /** The methods that an app has, and each of its partitions. None needs `this`, so each can be a callback. */
 export interface JobsMethods extends ProducerMethods, Pick<WorkMethods, "drain" | "start"> {

@@ -11,9 +11,16 @@ import { EncodedBody } from "../../src/job/enqueue/new_jobs.ts";
 import { encodeSignal } from "../../src/job/waits/signal.ts";
 import type { Producer } from "../../src/producer/producer.ts";
 import { isRecord } from "../../src/util/validate.ts";
-import { encodeMessage } from "../../src/workflow/sending.ts";
-import type { AppHeaders } from "./app_headers.ts";
-import { type ChangeJob, changeAll, changeWhenDone, copy, copyJob, copyRawJob } from "./arguments.ts";
+import { encodeMessage } from "../../src/workflow/send_message.ts";
+import type { AppHeaders } from "./options/headers.ts";
+import {
+  type ChangeJob,
+  changeAll,
+  changeWhenDone,
+  copy,
+  copyJob,
+  copyRawJob,
+} from "./producer/arguments.ts";
 
 export type MethodName = Exclude<keyof Producer, "with">;
 export type ArgumentsOf<Name extends MethodName> = Parameters<Producer[Name]>;

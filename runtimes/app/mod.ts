@@ -8,10 +8,10 @@
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";
 export type { Jobs } from "./app_jobs.ts";
-export type { CronOptions } from "./cron_route.ts";
-export type { Authorization, DashboardOptions } from "./dashboard_route.ts";
 export type { DrainOptions, RouteHandler, StartOptions } from "./host.ts";
 export type { Partition } from "./jobs.ts";
-export type { ProducerMethods } from "./lazy_producer.ts";
-export type { JobsOptions } from "./options.ts";
-export { createJobs } from "./process_jobs.ts";
+export type { JobsOptions } from "./options/options.ts";
+export { createJobs } from "./process/jobs.ts";
+export type { ProducerMethods } from "./producer/lazy_producer.ts";
+export type { CronOptions } from "./routes/cron.ts";
+export type { Authorization, DashboardOptions } from "./routes/dashboard.ts";

@@ -6,7 +6,7 @@
 
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Jobs } from "./app_jobs.ts";
-import { brokerSpecWith, type GivenOptions } from "./options.ts";
+import { brokerSpecWith, type GivenOptions } from "./options/options.ts";
 import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers/app.ts";
 
 export * from "../../src/mod.ts";

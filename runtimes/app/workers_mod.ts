@@ -16,7 +16,7 @@
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { RouteHandler } from "./host.ts";
 import type { BaseJobs } from "./jobs.ts";
-import type { GivenOptions, JobsOptions } from "./options.ts";
+import type { GivenOptions, JobsOptions } from "./options/options.ts";
 import { createDashboard as dashboardOf, type WorkersDashboardOptions } from "./workers/dashboard.ts";
 import { partsOf, workersJobs } from "./workers/jobs.ts";
 

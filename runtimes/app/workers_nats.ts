@@ -17,7 +17,7 @@ import type { Platform } from "../../src/platform.ts";
 import { connectNats } from "../brokers/nats.ts";
 import { invocationBroker } from "../workers/invocation_broker.ts";
 import type { Jobs } from "./app_jobs.ts";
-import { brokerSpec, type GivenOptions, type Variables } from "./options.ts";
+import { brokerSpec, type GivenOptions, type Variables } from "./options/options.ts";
 import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers/app.ts";
 import { openRehearsedNats } from "./workers/rehearsal/nats_replies.ts";
 import type { OpenRehearsed } from "./workers/rehearsal/stage.ts";

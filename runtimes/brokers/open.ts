@@ -109,7 +109,7 @@ export async function connectBroker(
         assertImported("nats.ws", library.connect);
         const { BaseNatsBroker } = await import("../../adapters/nats/broker.ts");
         const { connectNats } = await import("./nats.ts");
-        const { tcpTransport } = await import("../../adapters/nats/tcp.ts");
+        const { tcpTransport } = await import("../../adapters/nats/connection/tcp.ts");
         return await connectNats(spec, platform, {
           create: (options) => new BaseNatsBroker({ ...library, tcp: tcpTransport() }, options),
           readCredentialsFile,

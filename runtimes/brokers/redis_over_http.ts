@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { HttpBroker } from "../../adapters/redis/http_broker.ts";
-import { isRestToken } from "../../adapters/redis/options.ts";
+import { HttpBroker } from "../../adapters/redis/http/broker.ts";
+import { isRestToken } from "../../adapters/redis/http/options.ts";
 import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";

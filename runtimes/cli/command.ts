@@ -4,10 +4,10 @@
  * @module
  */
 import type { Platform } from "../../src/platform.ts";
-import type { EnvFiles } from "./env_files.ts";
-import type { Flags, ParsedArgs } from "./flags.ts";
-import type { Io } from "./io.ts";
+import type { Flags, ParsedArgs } from "./input/flags.ts";
+import type { Io } from "./output/io.ts";
 import type { PartitionChoice } from "./partitions/choice.ts";
+import type { EnvFiles } from "./process/env_files.ts";
 import type { Shell } from "./shell.ts";
 
 /** The runtime, streams and environment that a command runs with. */

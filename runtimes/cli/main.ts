@@ -6,8 +6,8 @@
 import process from "node:process";
 import type { Platform } from "../../src/platform.ts";
 import { FAILED } from "./command.ts";
-import { EndGuard } from "./end_guard.ts";
-import { processIo } from "./io.ts";
+import { processIo } from "./output/io.ts";
+import { EndGuard } from "./process/end_guard.ts";
 import { type Commands, runCommand } from "./run.ts";
 import type { Shell } from "./shell.ts";
 

@@ -10,7 +10,7 @@ import { expectedId } from "../../src/job/enqueue/new_jobs.ts";
 import { storedId } from "../../src/names.ts";
 import type { ChangedJob } from "../../src/workflow/control.ts";
 import { FAILED_HELP } from "./command.ts";
-import { CommandError, UsageError } from "./flags.ts";
+import { CommandError, UsageError } from "./input/flags.ts";
 
 export const ONE_ID = {
   rest: "ID",

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
-import { CommandError } from "./flags.ts";
+import { CommandError } from "./input/flags.ts";
 import { ownPath } from "./module_path.ts";
 import { VERSION } from "./version.ts";
 

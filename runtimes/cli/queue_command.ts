@@ -16,10 +16,10 @@ import {
   URL_FLAG,
   WORKER_FLAG,
 } from "./command.ts";
-import { type Flags, type ParsedArgs, UsageError } from "./flags.ts";
-import type { Io } from "./io.ts";
-import { printable, printableJson } from "./printable.ts";
-import { showingProgress } from "./progress.ts";
+import { type Flags, type ParsedArgs, UsageError } from "./input/flags.ts";
+import type { Io } from "./output/io.ts";
+import { printable, printableJson } from "./output/printable.ts";
+import { showingProgress } from "./output/progress.ts";
 import type { ManagedQueue } from "./store/store.ts";
 import { withStore } from "./store/with_store.ts";
 

@@ -15,12 +15,12 @@ import { didYouMean } from "../../src/util/validate.ts";
 import { connectBroker } from "../brokers/open.ts";
 import { type BrokerSpec, chooseBroker, describeBroker, UnusableBroker } from "../brokers/spec.ts";
 import type { Context } from "./command.ts";
-import { CommandError, UsageError } from "./flags.ts";
-import type { Io } from "./io.ts";
-import { brokerOfWorker, loadWorker, WORKER_FILES } from "./load_worker.ts";
+import { CommandError, UsageError } from "./input/flags.ts";
+import type { Io } from "./output/io.ts";
+import { printable } from "./output/printable.ts";
 import { chosenPartitions, withPartitions } from "./partitions/brokers.ts";
 import { PartitionNeeded } from "./partitions/choice.ts";
-import { printable } from "./printable.ts";
+import { brokerOfWorker, loadWorker, WORKER_FILES } from "./process/load_worker.ts";
 
 /**
  * Calls `use` with the chosen broker and closes it afterwards.

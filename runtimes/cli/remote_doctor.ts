@@ -6,10 +6,10 @@
 import * as v from "valibot";
 import type { Finding } from "../../src/diagnostics.ts";
 import { FINDING_STATUSES, failed } from "../../src/diagnostics.ts";
+import { type DoctorReport, sumOfCleanUps } from "../../src/doctor/doctor.ts";
 import { isToken } from "../../src/http/auth.ts";
-import { type DoctorReport, sumOfCleanUps } from "../../src/producer/doctor/doctor.ts";
 import type { Context } from "./command.ts";
-import { UsageError } from "./flags.ts";
+import { UsageError } from "./input/flags.ts";
 import { PartitionNeeded } from "./partitions/choice.ts";
 import { LOGIN_ADVICE, mayBeLogin, urlIn } from "./store/api.ts";
 

@@ -5,13 +5,13 @@
  */
 import { didYouMean, isPlain } from "../../src/util/validate.ts";
 import { type Command, type Context, MISUSED } from "./command.ts";
-import { ENV_FLAGS, loadEnvFiles } from "./env_files.ts";
-import { parseFlags } from "./flags.ts";
-import { commandHelp, overview } from "./help.ts";
+import { parseFlags } from "./input/flags.ts";
+import { report } from "./output/error_report.ts";
+import { commandHelp, overview } from "./output/help.ts";
+import { printable } from "./output/printable.ts";
 import { withPartitionFlags } from "./partitions/choice.ts";
 import { runInPartitions } from "./partitions/run.ts";
-import { printable } from "./printable.ts";
-import { report } from "./report.ts";
+import { ENV_FLAGS, loadEnvFiles } from "./process/env_files.ts";
 import { VERSION } from "./version.ts";
 
 /** Loads each command by its name. */

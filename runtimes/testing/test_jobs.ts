@@ -18,9 +18,9 @@ import {
   stepWrapperOf,
   wrapSteps,
 } from "../../src/workflow/step_wrappers.ts";
-import { withApp } from "../app/app_definition.ts";
 import type { Host } from "../app/host.ts";
 import type { BaseJobs, JobsMethods } from "../app/jobs.ts";
+import { withApp } from "../app/options/definition.ts";
 import { TEST_SEAM, type TestSeam } from "../app/test_seam.ts";
 import { hostedTestWorker, type TestOptions, type TestResult, type TestWorker } from "./test_worker.ts";
 import { printWarnings } from "./warnings.ts";

@@ -25,9 +25,9 @@ import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { type Duration, durationMs } from "../../src/util/duration.ts";
 import type { RunDetails } from "../../src/workflow/journal/details.ts";
-import { DEFINITION_HEADERS } from "../app/app_definition.ts";
-import type { AppHeaders } from "../app/app_headers.ts";
 import { withHeaders } from "../app/methods.ts";
+import { DEFINITION_HEADERS } from "../app/options/definition.ts";
+import type { AppHeaders } from "../app/options/headers.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
 

@@ -24,7 +24,6 @@ export {
 } from "./compat/workers_handler.ts";
 export type { DefinitionSource } from "./definition.ts";
 export type { InvocationOptions } from "./invocations.ts";
-export { DurableObjectBroker, type DurableObjectBrokerOptions } from "./objects/broker.ts";
 export {
   type ConsumerObjectClass,
   type ConsumerObjectOptions,
@@ -32,9 +31,10 @@ export {
   type ConsumerStatus,
   consumerObject,
 } from "./objects/consumer_object.ts";
-export type { GapOptions } from "./objects/gaps.ts";
-export type { ObjectAnswer, ObjectCall, QueueObjectStub } from "./objects/protocol.ts";
+export type { ObjectAnswer, ObjectCall, QueueObjectStub } from "./objects/queue/protocol.ts";
+export { DurableObjectBroker, type DurableObjectBrokerOptions } from "./objects/queue/remote_broker.ts";
 export { type QueueObjectClass, type QueueObjectOptions, queueObject } from "./objects/queue_object.ts";
+export type { GapOptions } from "./objects/shared/poll_gaps.ts";
 export { CloudflareQueues } from "./queues/broker.ts";
 export { createQueueHandler, type QueueHandlerOptions } from "./queues/handler.ts";
 export type { RetentionOptions } from "./queues/retention.ts";

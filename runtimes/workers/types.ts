@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ObjectStorage } from "../../adapters/sqlite/durable_object_driver.ts";
+import type { ObjectStorage } from "../../adapters/sqlite/connection/durable_object_driver.ts";
 
 /** The `ctx` of an invocation. */
 export interface InvocationContext {

@@ -14,4 +14,4 @@ export {
 } from "../producer/ndjson.ts";
 export { type AppOptions, createApp } from "./app.ts";
 export { assertToken, isLoopbackHost, isToken } from "./auth.ts";
-export { DrainLock } from "./drain.ts";
+export { DrainLock } from "./routes/drain.ts";

@@ -6,10 +6,10 @@
  */
 import { isEddyError } from "../errors.ts";
 import { partitionOfToken } from "../job/streams/token.ts";
-import type { Admit } from "../partitions/admission.ts";
 import type { PartitionList } from "../partitions/list.ts";
+import type { Admit } from "../partitions/list_check.ts";
 import { queryOf } from "../util/query.ts";
-import { partitionOf } from "./streams.ts";
+import { partitionOf } from "./routes/streams.ts";
 
 export interface PartitionApps {
   readonly list: PartitionList;

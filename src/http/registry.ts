@@ -19,7 +19,7 @@ import type { Platform } from "../platform.ts";
 import type { DiagnosedApp } from "../worker/diagnosis/diagnose_queues.ts";
 import { hasHistory, type QueueReading, readQueue } from "../worker/history/activity.ts";
 import { allQueueNames, assertHasWorkflows } from "../workflow/list/list.ts";
-import { type QueueSearch, type SearchCache, searchQueues } from "./other_queues.ts";
+import { type QueueSearch, type SearchCache, searchQueues } from "./monitoring/undeclared_queues.ts";
 import { Refusal } from "./request.ts";
 
 /** The longest wait for a broker that may be down, in milliseconds. */

@@ -14,8 +14,8 @@ import type { Platform } from "../platform.ts";
 import { sleep, withDeadline } from "../util/async.ts";
 import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../worker/drain/drain.ts";
 import { DRAIN_COUNTS, drainCounts } from "../worker/history/entries.ts";
-import type { Admit } from "./admission.ts";
 import { listenerIn, logIn } from "./definition.ts";
+import type { Admit } from "./list_check.ts";
 
 export type DrainFunction = typeof hostedDrain;
 

@@ -11,8 +11,8 @@ import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep } from "../util/async.ts";
 import { Events } from "../worker/events.ts";
 import type { RunningWorker } from "../worker/worker.ts";
-import type { Admit } from "./admission.ts";
 import { listenerIn } from "./definition.ts";
+import type { Admit } from "./list_check.ts";
 
 export interface WorkersDeps {
   readonly definition: WorkerDefinition;

@@ -55,7 +55,7 @@ import { invalid, milliseconds, options, PORTS, validate } from "../util/validat
 import type { SavedJournal } from "../workflow/check.ts";
 import type { RestartOptions } from "../workflow/control.ts";
 import type { RunStatus } from "../workflow/journal/details.ts";
-import { type Recipient, type SendOptions, type SendResult, sendMessage } from "../workflow/sending.ts";
+import { type Recipient, type SendOptions, type SendResult, sendMessage } from "../workflow/send_message.ts";
 import { hasDeadline, withinDeadline } from "./max_delay.ts";
 import {
   able,

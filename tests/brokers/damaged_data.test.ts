@@ -14,11 +14,11 @@ import {
   ownHeaders,
   readEnvelope,
   toNats,
-} from "../../adapters/nats/envelope.ts";
-import { parseAckSubject, rawBodyOf } from "../../adapters/nats/message.ts";
-import { harmlessPartOf } from "../../adapters/redis/errors.ts";
-import { readPeeked } from "../../adapters/redis/peek.ts";
-import { newRecord, readRecord } from "../../adapters/redis/record.ts";
+} from "../../adapters/nats/messages/envelope.ts";
+import { parseAckSubject, rawBodyOf } from "../../adapters/nats/messages/pulled_job.ts";
+import { readPeeked } from "../../adapters/redis/admin/peek.ts";
+import { harmlessPartOf } from "../../adapters/redis/connection/errors.ts";
+import { newRecord, readRecord } from "../../adapters/redis/format/job_record.ts";
 import { isHeaderValue, isJobId, type JobState } from "../../src/broker.ts";
 import { type Codec, decodeBody, encodeBody } from "../../src/define/body.ts";
 import { BODY, body, expectClean, expectNoCanary, text, tried } from "../support/hostile.ts";

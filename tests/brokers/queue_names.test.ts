@@ -11,10 +11,16 @@ import * as kit from "../../adapters/kit/mod.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { laterTail } from "../../adapters/nats/delayed/subjects.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { CLOCK_TAIL, levelTail, PAUSED_TAIL, queueNamesOf, returnedTail } from "../../adapters/nats/names.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
+import {
+  CLOCK_TAIL,
+  levelTail,
+  PAUSED_TAIL,
+  queueNamesOf,
+  returnedTail,
+} from "../../adapters/nats/streams/names.ts";
 import { JsonFile, JsonFileBroker } from "../../examples/json_file_broker.ts";
-import { DurableObjectBroker } from "../../runtimes/workers/objects/broker.ts";
+import { DurableObjectBroker } from "../../runtimes/workers/objects/queue/remote_broker.ts";
 import { type Broker, type BrokerQueue, isQueueName } from "../../src/broker.ts";
 import { defineWorker, drain, type FailedJob, Producer, queue } from "../../src/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";

@@ -1,7 +1,7 @@
 /** Asks an app for the doctor's first report, in a request as Vercel makes it. Prints the host's findings. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createJobs } from "../../runtimes/app/mod.ts";
-import type { DoctorReport } from "../../src/producer/doctor/doctor.ts";
+import type { DoctorReport } from "../../src/doctor/doctor.ts";
 
 const requests = new AsyncLocalStorage<object>();
 Reflect.set(globalThis, Symbol.for("@vercel/request-context"), { get: () => requests.getStore() });

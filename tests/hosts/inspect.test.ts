@@ -14,7 +14,7 @@ async function problemsWith(members: string, env = {}) {
       import { nodePlatform } from ${pathOf("runtimes/platform/node.ts")};
       import { emptyContext } from ${pathOf("runtimes/platform/shared/empty_context.ts")};
       import { inspectProcess } from ${pathOf("runtimes/platform/process/inspect.ts")};
-      import { checkHost } from ${pathOf("src/producer/doctor/host.ts")};
+      import { checkHost } from ${pathOf("src/doctor/host.ts")};
       const requests = new AsyncLocalStorage();
       globalThis[Symbol.for("@vercel/request-context")] = { get: () => requests.getStore() };
       const platform = { ...nodePlatform(), inspect: () => inspectProcess(platform), ${members} };

@@ -1,6 +1,6 @@
 /** The manual has the sections from which `eddy init` writes AGENTS.md. */
 import { expect, test } from "bun:test";
-import { agentsFile } from "../../runtimes/cli/agents_file.ts";
+import { agentsFile } from "../../runtimes/cli/init/agents_file.ts";
 import { ROOT } from "../hosts/inside/process.ts";
 import { pages } from "../support/pages.ts";
 import { scratch } from "../surfaces/cli/process.ts";

@@ -54,7 +54,7 @@ describe("imports", () => {
     const allowed = (source: Source, to: string) => {
       const own = source.path.split("/")[1] as string;
       if (room(to) === "src" || to === "valibot") return true;
-      if (to === "node:net" && source.path === "adapters/nats/tcp_socket.ts") return true;
+      if (to === "node:net" && source.path === "adapters/nats/connection/tcp_socket.ts") return true;
       // The rest of the Redis adapter also runs on Workers.
       if (/^(node:|@redis\/client$|adapters\/redis\/tcp\/)/.test(to) && own === "redis")
         return source.path.startsWith("adapters/redis/tcp/");
@@ -278,8 +278,10 @@ describe("the walls", () => {
 
   test("keep the TCP socket of NATS out of Workers", () => {
     const entries = ["runtimes/app/workers_nats.ts", "runtimes/app/workers/rehearsal/nats_adapter.ts"];
-    expect(reachedFrom(entries, "loads")).not.toContain("adapters/nats/tcp_socket.ts");
-    expect(reachedFrom(["adapters/nats/mod.ts"], "loads")).toContain("adapters/nats/tcp_socket.ts");
+    expect(reachedFrom(entries, "loads")).not.toContain("adapters/nats/connection/tcp_socket.ts");
+    expect(reachedFrom(["adapters/nats/mod.ts"], "loads")).toContain(
+      "adapters/nats/connection/tcp_socket.ts",
+    );
   });
 
   test("keep the worker out of a command that only reads", () => {

@@ -57,7 +57,7 @@ test("the package passes the checks of JSR, under a scoped name", async () => {
   expect({ code: await child.exited, output }).toEqual({ code: 0, output });
   // The command line imports the user's worker by its path.
   const warnings = output.match(/^(warning|error).*\n.*/gm) ?? [];
-  expect(warnings).toEqual([expect.stringContaining("runtimes/cli/load_worker.ts")]);
+  expect(warnings).toEqual([expect.stringContaining("runtimes/cli/process/load_worker.ts")]);
 });
 
 test("an old Node is reported with the version that Eddy needs", async () => {

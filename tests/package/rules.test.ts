@@ -71,7 +71,10 @@ test("the core asks only port/capabilities.ts what a store supports", () => {
   const reads = /\.capabilities\b|\bcapabilities\.|\blacks(Records|JobIndex)\b(?!\?:)/;
   const readers = sources.filter(({ path, code }) => room(path) === "src" && reads.test(code));
   // The route for moves sends the whole list to the command line.
-  expect(readers.map(({ path }) => path).sort()).toEqual(["src/http/move.ts", "src/port/capabilities.ts"]);
+  expect(readers.map(({ path }) => path).sort()).toEqual([
+    "src/http/routes/move.ts",
+    "src/port/capabilities.ts",
+  ]);
 });
 
 describe("tidiness", () => {

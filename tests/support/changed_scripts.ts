@@ -5,9 +5,9 @@
  */
 import { Redis } from "@upstash/redis";
 import { BaseRedisBroker } from "../../adapters/redis/broker.ts";
-import { RedisConnection } from "../../adapters/redis/connection.ts";
-import { HttpClient } from "../../adapters/redis/http_client.ts";
-import { resolveRedisOptions } from "../../adapters/redis/options.ts";
+import { RedisConnection } from "../../adapters/redis/connection/connection.ts";
+import { resolveRedisOptions } from "../../adapters/redis/http/options.ts";
+import { HttpClient } from "../../adapters/redis/http/transport.ts";
 import type { Broker } from "../../src/broker.ts";
 import type { RedisFixture } from "./redis_fixture.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Flags, parseFlags, UsageError } from "../../runtimes/cli/flags.ts";
+import { type Flags, parseFlags, UsageError } from "../../runtimes/cli/input/flags.ts";
 import { startRedisOverHttp } from "./gateway.ts";
 import { listenOn } from "./kept_server.ts";
 import { startNats } from "./nats_server.ts";

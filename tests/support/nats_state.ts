@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { NatsLink } from "../../adapters/nats/link.ts";
-import { PAUSED_TAIL } from "../../adapters/nats/names.ts";
+import { NatsLink } from "../../adapters/nats/connection/link.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
 import { QueueParts } from "../../adapters/nats/queue.ts";
 import { NatsQueueState } from "../../adapters/nats/queue_state.ts";
+import { PAUSED_TAIL } from "../../adapters/nats/streams/names.ts";
 import type { NatsFixture } from "./nats_fixture.ts";
 import { until } from "./until.ts";
 

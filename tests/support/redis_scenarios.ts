@@ -19,7 +19,7 @@ import {
   take,
 } from "../../adapters/conformance/steps.ts";
 import { OVERHEAD_BYTES } from "../../adapters/redis/enqueue_parts.ts";
-import { MAX_UNINDEXED } from "../../adapters/redis/scripts/id_index.ts";
+import { MAX_UNINDEXED } from "../../adapters/redis/scripts/ids/id_index.ts";
 import type { BrokerQueue, FollowUp, NewJob, QueueRules, Settlement } from "../../src/broker.ts";
 import { MEMBER_HEADER } from "../../src/port/groups.ts";
 import { passRedisTime } from "./redis_clock.ts";

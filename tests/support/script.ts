@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { type Flags, type ParsedArgs, parseFlags, UsageError } from "../../runtimes/cli/flags.ts";
-import { commandHelp } from "../../runtimes/cli/help.ts";
+import { type Flags, type ParsedArgs, parseFlags, UsageError } from "../../runtimes/cli/input/flags.ts";
+import { commandHelp } from "../../runtimes/cli/output/help.ts";
 
 export interface Script<F extends Flags> {
   /** Its name in package.json. */

@@ -6,8 +6,8 @@
  */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ENV_FLAGS } from "../../runtimes/cli/env_files.ts";
-import type { Flag } from "../../runtimes/cli/flags.ts";
+import type { Flag } from "../../runtimes/cli/input/flags.ts";
+import { ENV_FLAGS } from "../../runtimes/cli/process/env_files.ts";
 import type { Commands } from "../../runtimes/cli/run.ts";
 import type { Entry } from "./surface.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { randomBytes } from "node:crypto";
-import { type Flags, parseFlags, UsageError } from "../../runtimes/cli/flags.ts";
+import { type Flags, parseFlags, UsageError } from "../../runtimes/cli/input/flags.ts";
 import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { type Gateway, startGateway } from "./gateway.ts";
 

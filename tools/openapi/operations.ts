@@ -10,15 +10,16 @@
 import * as v from "valibot";
 import { QUEUE_NAME } from "../../src/broker.ts";
 import { LIMITS } from "../../src/define/options.ts";
-import { BATCH_OPTIONS } from "../../src/http/batch.ts";
-import { DOCTOR_OPTIONS } from "../../src/http/doctor.ts";
-import { DRAIN_OPTIONS } from "../../src/http/drain.ts";
-import { EVENTS_PARAMETERS } from "../../src/http/events.ts";
-import { GROUPS_PARAMETERS } from "../../src/http/groups.ts";
-import { HISTORY_PARAMETERS } from "../../src/http/history_route.ts";
-import { JOB_PARAMETERS, RESULT_PARAMETERS } from "../../src/http/jobs.ts";
-import { SHARD_PATTERN } from "../../src/http/monitoring.ts";
-import { MOVE_OPTIONS } from "../../src/http/move.ts";
+import { SHARD_PATTERN } from "../../src/http/monitoring/metrics.ts";
+import { JOB_HEADERS } from "../../src/http/request.ts";
+import { BATCH_OPTIONS } from "../../src/http/routes/batch.ts";
+import { DOCTOR_OPTIONS } from "../../src/http/routes/doctor.ts";
+import { DRAIN_OPTIONS } from "../../src/http/routes/drain.ts";
+import { EVENTS_PARAMETERS } from "../../src/http/routes/events.ts";
+import { GROUPS_PARAMETERS } from "../../src/http/routes/groups.ts";
+import { HISTORY_PARAMETERS } from "../../src/http/routes/history.ts";
+import { JOB_PARAMETERS, RESULT_PARAMETERS } from "../../src/http/routes/jobs.ts";
+import { MOVE_OPTIONS } from "../../src/http/routes/move.ts";
 import {
   CLEAR_OPTIONS,
   KEY_LIMIT_OPTIONS,
@@ -27,12 +28,11 @@ import {
   QUEUES_PARAMETERS,
   REDRIVE_OPTIONS,
   RESUME_OPTIONS,
-} from "../../src/http/queues.ts";
-import { JOB_HEADERS } from "../../src/http/request.ts";
-import { RUN_ACTION_OPTIONS, RUNS_PARAMETERS } from "../../src/http/runs.ts";
-import { SCHEDULE_OPTIONS } from "../../src/http/schedules.ts";
-import { MESSAGE_OPTIONS } from "../../src/http/signals.ts";
-import { STREAM_PARAMETERS, STREAM_TOKEN } from "../../src/http/streams.ts";
+} from "../../src/http/routes/queues.ts";
+import { RUN_ACTION_OPTIONS, RUNS_PARAMETERS } from "../../src/http/routes/runs.ts";
+import { SCHEDULE_OPTIONS } from "../../src/http/routes/schedules.ts";
+import { MESSAGE_OPTIONS } from "../../src/http/routes/signals.ts";
+import { STREAM_PARAMETERS, STREAM_TOKEN } from "../../src/http/routes/streams.ts";
 import { ID } from "../../src/job/enqueue/new_jobs.ts";
 import { GROUP_ID } from "../../src/job/groups/lookup.ts";
 import { ACTS_ON } from "../../src/job/list/types.ts";

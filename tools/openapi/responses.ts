@@ -18,18 +18,18 @@ import type {
 } from "../../src/broker.ts";
 import { NOT_UNDONE, type NotUndone } from "../../src/define/failed_job.ts";
 import { FINDING_STATUSES, type Finding } from "../../src/diagnostics.ts";
+import type { DoctorReport } from "../../src/doctor/doctor.ts";
 import type { JobFailure, PlainError } from "../../src/errors.ts";
-import type { HealthStatus } from "../../src/http/health.ts";
-import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
-import type { QueueProblems } from "../../src/http/problems.ts";
-import type { QueueReport } from "../../src/http/queue_reports.ts";
+import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history/in_memory.ts";
+import type { HealthStatus } from "../../src/http/monitoring/health.ts";
+import type { QueueReport } from "../../src/http/monitoring/queue_reports.ts";
+import type { QueueProblems } from "../../src/http/routes/problems.ts";
 import type { GroupDetails } from "../../src/job/groups/lookup.ts";
 import type { BulkPage, BulkRefusal, ListedRun, RunPage } from "../../src/job/list/types.ts";
 import type { JobNote } from "../../src/job/saved.ts";
 import { STATUSES } from "../../src/job/status.ts";
 import type { JobWait } from "../../src/job/waits/details.ts";
 import type { Signalled } from "../../src/job/waits/signal.ts";
-import type { DoctorReport } from "../../src/producer/doctor/doctor.ts";
 import type { AcceptedLine, RejectedLine } from "../../src/producer/ndjson.ts";
 import { type Problem, REMEDIES, type TroubledRuns } from "../../src/producer/problems.ts";
 import type { Redriven, RefusedRun } from "../../src/producer/redrive.ts";
@@ -50,7 +50,7 @@ import type {
   RunEvent,
   UnreadMessage,
 } from "../../src/workflow/journal/details.ts";
-import type { SendResult } from "../../src/workflow/sending.ts";
+import type { SendResult } from "../../src/workflow/send_message.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
 
 type Fields<T> = { readonly [Name in keyof T]-?: v.GenericSchema<unknown, T[Name] | undefined> };

@@ -1,7 +1,7 @@
 import type { Delivery, JobState } from "../../../src/broker.ts";
 import { rejects, same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import { PAUSE } from "../core.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../run_cases.ts";
 import {
   ACK,
   claim,

@@ -1,6 +1,6 @@
 import type { BrokerQueue, Delivery, SettleResult } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { waitFor } from "../signal_steps.ts";
 import { DEAD, idsOf, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
 

@@ -1,7 +1,7 @@
 import type { RawBody } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import type { ConformanceCase } from "../case.ts";
 import { comeBackWhole } from "../core.ts";
+import type { ConformanceCase } from "../run_cases.ts";
 import { bytes, ids, job, put, RETRY, settle, take } from "../steps.ts";
 
 const ALL_BYTES = Uint8Array.from({ length: 256 }, (_, i) => i);

@@ -1,6 +1,6 @@
 import type { Delivery, QueueRules } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import type { CaseContext, ConformanceCase, OpenOptions, QueuePair } from "../case.ts";
+import type { CaseContext, ConformanceCase, OpenOptions, QueuePair } from "../run_cases.ts";
 import { ACK, claim, DEAD, ids, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
 
 /** Rules under which the jobs of a key run one at a time. */

@@ -1,6 +1,6 @@
 import type { QueueRules, Rate } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { drain, ids, job, put, settle, take } from "../steps.ts";
 
 const DAILY: Rate = { jobs: 1, perMs: 86_400_000 };

@@ -5,7 +5,7 @@
  */
 import { type Delivery, GONE, type JobMessage, MOST_SIGNALS_LENGTH, TOO_LARGE } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import type { CaseNeed, ConformanceCase } from "../case.ts";
+import type { CaseNeed, ConformanceCase } from "../run_cases.ts";
 import { invoke, ref, signalsOf, stateOf, waitFor } from "../signal_steps.ts";
 import { DEAD, ids, job, put, RETRY, settle, take } from "../steps.ts";
 

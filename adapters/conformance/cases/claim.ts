@@ -1,6 +1,6 @@
 import { rejects, same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import { REPEATED_CLAIM } from "../core.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../run_cases.ts";
 import { ACK, claim, drain, ids, idsOf, job, leaseId, put, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

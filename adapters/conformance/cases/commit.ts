@@ -16,8 +16,8 @@ import {
   type Verdict,
 } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
 import { group, outcomeOf } from "../group_steps.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { invoke, ref, signalsOf, stateOf, waitFor } from "../signal_steps.ts";
 import { ACK, claim, DEAD, ids, idsOf, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { same } from "../assert.ts";
-import type { ConformanceCase } from "../case.ts";
+import type { ConformanceCase } from "../run_cases.ts";
 import { DEAD, job, put, settle, take } from "../steps.ts";
 
 export const deleteDeadCases: readonly ConformanceCase[] = [

@@ -1,6 +1,6 @@
 import { rejects, same, that } from "../assert.ts";
-import { type ConformanceCase, type QueuePair, shared } from "../case.ts";
 import { REPEATED_ENQUEUE } from "../core.ts";
+import { type ConformanceCase, type QueuePair, shared } from "../run_cases.ts";
 import { ACK, bytes, drain, ids, idsOf, job, put, settle, take, takeDue } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

@@ -1,6 +1,6 @@
 import type { Delivery, ExchangeRequest } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import type { ConformanceCase } from "../case.ts";
+import type { ConformanceCase } from "../run_cases.ts";
 import { ACK, ids, job, leaseId, put, RELEASE, RETRY, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

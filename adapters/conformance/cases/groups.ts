@@ -5,8 +5,8 @@
  */
 import type { NewGroup, NewJob, Verdict } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import type { CaseNeed, ConformanceCase } from "../case.ts";
 import { counted, countsOf, finish, group, outcomeOf } from "../group_steps.ts";
+import type { CaseNeed, ConformanceCase } from "../run_cases.ts";
 import { bytes, counts, DEAD, ids, job, put, RETRY, settle, take, takeOne } from "../steps.ts";
 
 const NEEDS: readonly CaseNeed[] = ["groups"];

@@ -5,7 +5,7 @@ import {
   SUMMARIZE_EVERY,
 } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { ACK, ids, leaseId, put, take } from "../steps.ts";
 
 async function write(queue: BrokerQueue, history: HistoryWrite): Promise<readonly string[] | undefined> {

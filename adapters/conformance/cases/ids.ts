@@ -1,6 +1,6 @@
 import type { BrokerQueue, Delivery } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { ACK, DEAD, drain, ids, job, put, RELEASE, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

@@ -1,6 +1,6 @@
 import { type BrokerQueue, MAX_PUBLISHED_LENGTH, type Settlement } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import type { CaseContext, ConformanceCase } from "../case.ts";
+import type { CaseContext, ConformanceCase } from "../run_cases.ts";
 import { ACK, DEAD, job, put, RETRY, settle, take, takeOne } from "../steps.ts";
 
 const KEEP = { kind: "ack", keep: { forMs: 60_000, most: 10, result: "1" } } as const;

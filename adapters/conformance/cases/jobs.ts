@@ -1,6 +1,6 @@
 import type { BrokerQueue, Delivery, JobState, PeekedJob, Verdict } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import type { ConformanceCase } from "../case.ts";
+import type { ConformanceCase } from "../run_cases.ts";
 import { ACK, bytes, DEAD, ids, job, put, RELEASE, RETRY, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

@@ -5,7 +5,7 @@
  */
 import { type BrokerQueue, MAX_LIMITED_KEYS, type Rate, URGENT } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { ACK, drain, ids, idsOf, ofKey, put, RELEASE, settle, take, takeDue } from "../steps.ts";
 
 const DAILY: Rate = { jobs: 1, perMs: 86_400_000 };

@@ -1,7 +1,7 @@
 import type { Enqueued } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import { ORDERED_KEY, RUNNING_PER_KEY, UNIQUE_LATEST, UNIQUE_UNTIL_STARTED } from "../core.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../run_cases.ts";
 import {
   ACK,
   claim,

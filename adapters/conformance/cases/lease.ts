@@ -1,7 +1,7 @@
 import type { BrokerQueue, Delivery } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import { RENEWAL } from "../core.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../run_cases.ts";
 import { ACK, claim, DEAD, drain, ids, idsOf, leaseId, put, RELEASE, RETRY, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

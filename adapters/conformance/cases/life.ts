@@ -1,5 +1,5 @@
 import { rejects, same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { ACK, DEAD, ids, job, put, RELEASE, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

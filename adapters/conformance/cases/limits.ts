@@ -1,6 +1,6 @@
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import { RATE } from "../core.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../run_cases.ts";
 import { ACK, claim, ids, idsOf, later, leaseId, put, RELEASE, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

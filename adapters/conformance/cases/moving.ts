@@ -1,6 +1,6 @@
 import type { BrokerQueue, Delivery, MovedBatch } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import {
   ACK,
   bytes,

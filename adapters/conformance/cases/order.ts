@@ -1,7 +1,7 @@
 import type { BrokerQueue, Delivery, NewJob, Priority } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import { DELAY } from "../core.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../run_cases.ts";
 import {
   ACK,
   claim,

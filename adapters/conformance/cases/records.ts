@@ -8,7 +8,7 @@ import {
   type RecordWrite,
 } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { ids, leaseId, put, take } from "../steps.ts";
 
 function record(name: string, fields: Partial<RecordWrite> = {}): RecordWrite {

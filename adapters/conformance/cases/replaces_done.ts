@@ -5,7 +5,7 @@
  */
 import type { BrokerQueue, NewJob } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { signalsOf, stateOf, waitFor } from "../signal_steps.ts";
 import { ACK, DEAD, ids, job, put, settle, take } from "../steps.ts";
 

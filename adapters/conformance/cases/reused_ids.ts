@@ -5,8 +5,8 @@
  */
 import type { BrokerQueue, NewJob, Verdict } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type CaseContext, type ConformanceCase, LONG_MS } from "../case.ts";
 import { group } from "../group_steps.ts";
+import { type CaseContext, type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { stateOf, waitFor } from "../signal_steps.ts";
 import { ACK, DEAD, ids, job, put, settle, take } from "../steps.ts";
 

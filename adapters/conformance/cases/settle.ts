@@ -1,7 +1,7 @@
 import { type Delivery, MAX_ERROR_LENGTH, type Verdict } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, shared } from "../case.ts";
 import { REPEATED_ACK } from "../core.ts";
+import { type ConformanceCase, shared } from "../run_cases.ts";
 import {
   ACK,
   counts,

@@ -5,8 +5,8 @@
  */
 import { MOST_SIGNALS_LENGTH } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
 import { counted, finish, group, outcomeOf } from "../group_steps.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { signalsOf, stateOf, waitFor } from "../signal_steps.ts";
 import { ACK, DEAD, ids, job, put, RELEASE, RETRY, settle, take, takeDue } from "../steps.ts";
 

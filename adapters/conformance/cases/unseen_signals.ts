@@ -5,7 +5,7 @@
  */
 import type { Verdict } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { ref, stateOf } from "../signal_steps.ts";
 import { ACK, DEAD, ids, idsOf, job, leaseId, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
 

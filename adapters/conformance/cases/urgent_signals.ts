@@ -5,7 +5,7 @@
  */
 import { type BrokerQueue, URGENT } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import type { CaseContext, ConformanceCase, OpenOptions } from "../case.ts";
+import type { CaseContext, ConformanceCase, OpenOptions } from "../run_cases.ts";
 import { ref, waitFor } from "../signal_steps.ts";
 import { ACK, drain, ids, idsOf, job, put, RELEASE, RETRY, settle, take, takeDue } from "../steps.ts";
 

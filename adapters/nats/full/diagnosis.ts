@@ -6,12 +6,12 @@
  */
 import type { StreamInfo } from "nats.ws";
 import type { QueueOverview, QueueSizes } from "../../../src/broker.ts";
-import { readAccount } from "../account.ts";
-import type { JetStreamApi } from "../api.ts";
-import { HEADER, toNats } from "../envelope.ts";
-import { CLOCK_TAIL } from "../names.ts";
-import { tryPublish } from "../publish.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import { HEADER, toNats } from "../messages/envelope.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import { readAccount } from "../streams/account.ts";
+import { CLOCK_TAIL } from "../streams/names.ts";
+import { tryPublish } from "../streams/publish.ts";
 import { exceededLimit, FULL_STORAGE, StreamFullError } from "./refusal.ts";
 
 type Full = QueueOverview["full"];

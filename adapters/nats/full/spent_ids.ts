@@ -9,9 +9,9 @@
  */
 import type { MsgHdrs } from "nats.ws";
 import { byteLength } from "../../kit/core.ts";
-import type { JetStreamApi } from "../api.ts";
-import { HEADER, type HeaderList, headerBytes, readEnvelope, toNats } from "../envelope.ts";
-import type { NatsSession, OutgoingRequest } from "../session.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import type { NatsSession, OutgoingRequest } from "../connection/session.ts";
+import { HEADER, type HeaderList, headerBytes, readEnvelope, toNats } from "../messages/envelope.ts";
 import { exceededLimit, refusalOf } from "./refusal.ts";
 
 export const WRONG_LAST_SEQUENCE = 10071;

@@ -11,17 +11,17 @@ import type { KeyRules, Rate } from "../../../src/broker.ts";
 import { ignoreRejection } from "../../kit/core.ts";
 import { isUrgent } from "../../kit/messages.ts";
 import { nextOfKeyAt } from "../../kit/rate.ts";
-import type { JetStreamApi } from "../api.ts";
-import { allEnded } from "../batched.ts";
-import { identifyDelivered } from "../identity.ts";
+import { allEnded } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { needsGate } from "../limits/ledger.ts";
-import { type PulledJob, placeInLevel } from "../message.ts";
+import { identifyDelivered } from "../messages/identity.ts";
+import { type PulledJob, placeInLevel } from "../messages/pulled_job.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry } from "../state/store.ts";
 import { type JobRecord, jobRecordKey } from "../tracking/record.ts";
 import { readKeyRules } from "./key_limits.ts";
 import { type LastStart, lastStartKey, nextStartAt, pacedUntil } from "./last_start.ts";
-import { FEW_TURNS, type KeyTurn, maxRunning, type Stage, stageOf, turnsKey } from "./turn.ts";
+import { FEW_TURNS, type KeyTurn, maxRunning, type Stage, stageOf, turnsKey } from "./stored_turn.ts";
 
 /** Further early jobs of a key return to its line. Otherwise a whole stock would wake for each start. */
 const MAX_PACED = 2;

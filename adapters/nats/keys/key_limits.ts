@@ -4,10 +4,10 @@
  * @module
  */
 import { type KeyLimit, type KeyRules, type LimitedKey, MAX_LIMITED_KEYS } from "../../../src/broker.ts";
-import type { JetStreamApi } from "../api.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { KEY_LIMIT, type Ledger } from "../limits/ledger.ts";
-import { toToken } from "../names.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import { toToken } from "../streams/names.ts";
 
 const ALL = `${KEY_LIMIT}.*`;
 

@@ -6,11 +6,11 @@
  */
 import type { Rate } from "../../../src/broker.ts";
 import { nextOfKeyAt } from "../../kit/rate.ts";
-import type { JetStreamApi, StoredMessage } from "../api.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { isLooser } from "../limits/ledger.ts";
-import { toToken } from "../names.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry } from "../state/store.ts";
+import { toToken } from "../streams/names.ts";
 
 /** The first token of a value's key. */
 export const LAST_START = "start";

@@ -5,18 +5,24 @@
  */
 import { levelOf } from "../../kit/levels.ts";
 import { isUrgent } from "../../kit/messages.ts";
-import type { JetStreamApi, StoredMessage } from "../api.ts";
-import { allEnded, getMessage, MAX_READS, publishMessage, removeMessage } from "../batched.ts";
-import { FEW_SUBJECTS, type StreamContents } from "../contents.ts";
+import {
+  allEnded,
+  getMessage,
+  MAX_READS,
+  publishMessage,
+  removeMessage,
+} from "../connection/batched_requests.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { PACED, parseLater } from "../delayed/subjects.ts";
-import { priorityIn, readEnvelope } from "../envelope.ts";
-import { identifyStored, isSameLocation, locationOf } from "../identity.ts";
 import { needsGate } from "../limits/ledger.ts";
-import { keyOfLine, lineTail } from "../names.ts";
-import { readyCopy } from "../parked.ts";
+import { priorityIn, readEnvelope } from "../messages/envelope.ts";
+import { identifyStored, isSameLocation, locationOf } from "../messages/identity.ts";
+import { readyCopy } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
-import { guardsOthers } from "../skipped_jobs.ts";
 import type { StateEntry } from "../state/store.ts";
+import { FEW_SUBJECTS, type StreamContents } from "../streams/contents.ts";
+import { keyOfLine, lineTail } from "../streams/names.ts";
+import { guardsOthers } from "../streams/skipped_jobs.ts";
 import {
   arrived,
   isPaced,
@@ -29,7 +35,7 @@ import {
 import { readLine } from "./read_line.ts";
 import { mayBeLarge, type ReadyRecords } from "./ready_records.ts";
 import { noteStopping } from "./stopping.ts";
-import { type KeyTurn, turnsKey } from "./turn.ts";
+import { type KeyTurn, turnsKey } from "./stored_turn.ts";
 
 /** How many keys one repair looks at. */
 const SAMPLE = 8;

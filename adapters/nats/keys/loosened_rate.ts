@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { allEnded } from "../batched.ts";
-import { fromToken } from "../names.ts";
+import { allEnded } from "../connection/batched_requests.ts";
 import type { NatsQueueState } from "../queue_state.ts";
-import { KEY } from "./turn.ts";
+import { fromToken } from "../streams/names.ts";
+import { KEY } from "./stored_turn.ts";
 import type { KeyTurns } from "./turns.ts";
 
 /** Advances the keys for a while, from where the ledger says. Returns true if some are left. */

@@ -4,9 +4,10 @@
  *
  * @module
  */
-import type { JetStreamApi, StoredMessage } from "../api.ts";
-import { allEnded, getMessage, MAX_READS } from "../batched.ts";
-import { lineTail, type QueueNames } from "../names.ts";
+
+import { allEnded, getMessage, MAX_READS } from "../connection/batched_requests.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import { lineTail, type QueueNames } from "../streams/names.ts";
 
 /** The number of requests while the messages' sizes and distances are unknown. */
 const FIRST_READS = 8;

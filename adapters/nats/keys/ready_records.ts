@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Identity, isSameLocation } from "../identity.ts";
+import { type Identity, isSameLocation } from "../messages/identity.ts";
 import type { StateEntry } from "../state/store.ts";
 import { type JobRecord, jobRecordKey } from "../tracking/record.ts";
 

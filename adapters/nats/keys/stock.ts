@@ -7,10 +7,10 @@
  *
  * @module
  */
-import { allEnded } from "../batched.ts";
-import type { NatsClaim } from "../claim.ts";
-import type { Consumer } from "../consumers.ts";
-import type { PulledJob } from "../message.ts";
+import { allEnded } from "../connection/batched_requests.ts";
+import type { NatsClaim } from "../delivery/claim.ts";
+import type { Consumer } from "../delivery/consumers.ts";
+import type { PulledJob } from "../messages/pulled_job.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { Backlogs } from "./backlogs.ts";
 import { Pace } from "./pace.ts";

@@ -4,8 +4,9 @@
  *
  * @module
  */
-import type { JetStreamApi } from "../api.ts";
-import { allEnded, getMessage } from "../batched.ts";
+
+import { allEnded, getMessage } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { JobRecord } from "../tracking/record.ts";
 

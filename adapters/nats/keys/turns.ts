@@ -21,13 +21,13 @@
 import type { KeyRules } from "../../../src/broker.ts";
 import { BrokerError, fullJitter } from "../../kit/core.ts";
 import { isUrgent } from "../../kit/messages.ts";
-import { JetStreamApi, type StoredMessage } from "../api.ts";
-import { allEnded, batched, getMessage, MAX_READS } from "../batched.ts";
+import { allEnded, batched, getMessage, MAX_READS } from "../connection/batched_requests.ts";
+import { JetStreamApi, type StoredMessage } from "../connection/jetstream_api.ts";
+import { sleepFor } from "../connection/sleep.ts";
 import { StreamFullError } from "../full/refusal.ts";
-import { identifyStored } from "../identity.ts";
 import type { Ledger } from "../limits/ledger.ts";
+import { identifyStored } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
-import { sleepFor } from "../sleep.ts";
 import type { StoredEntry } from "../state/store.ts";
 import {
   hasEnded,
@@ -51,7 +51,7 @@ import {
   turnOf,
   turnsKey,
   withOthers,
-} from "./turn.ts";
+} from "./stored_turn.ts";
 
 /** The pause between two repairs that find nothing, in milliseconds. */
 const REPAIR_EVERY_MS = 5_000;

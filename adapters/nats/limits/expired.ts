@@ -4,9 +4,9 @@
  * @module
  */
 import { willBeDropped } from "../../kit/expiry.ts";
-import type { JetStreamApi } from "../api.ts";
-import { identifyDelivered } from "../identity.ts";
-import { type PulledJob, storedMs } from "../message.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import { identifyDelivered } from "../messages/identity.ts";
+import { type PulledJob, storedMs } from "../messages/pulled_job.ts";
 import { type JobRecord, jobRecordKey } from "../tracking/record.ts";
 import type { ThrottledQueue } from "./throttle.ts";
 

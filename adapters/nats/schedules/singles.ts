@@ -5,11 +5,11 @@
  * @module
  */
 import type { QueueRecord } from "../../../src/broker.ts";
-import type { JetStreamApi } from "../api.ts";
-import { allEnded } from "../batched.ts";
-import { fromToken, toToken } from "../names.ts";
+import { allEnded } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry, StateStore } from "../state/store.ts";
+import { fromToken, toToken } from "../streams/names.ts";
 
 /** The key of the first characters of all their names. Other names, like those of schedules, need no lookup. */
 const INITIALS = "initials";

@@ -8,6 +8,7 @@
  */
 
 import { BrokerError, BrokerRefusedError, fullJitter } from "../../kit/core.ts";
+import { batched, getMessage, publishMessage, removeMessage } from "../connection/batched_requests.ts";
 import {
   type JetStreamApi,
   type MessageQuery,
@@ -15,16 +16,15 @@ import {
   type StoredMessage,
   StreamGoneError,
   unless,
-} from "../api.ts";
-import { batched, getMessage, publishMessage, removeMessage } from "../batched.ts";
-import { type HeaderList, toNats } from "../envelope.ts";
-import { HeadroomGuard } from "../headroom.ts";
-import type { QueueNames } from "../names.ts";
+} from "../connection/jetstream_api.ts";
+import type { NatsSession } from "../connection/session.ts";
+import { sleepFor } from "../connection/sleep.ts";
+import { HeadroomGuard } from "../full/headroom.ts";
+import { type HeaderList, toNats } from "../messages/envelope.ts";
 import type { ResolvedNatsOptions } from "../options.ts";
-import type { PubAck } from "../publish.ts";
-import type { NatsSession } from "../session.ts";
-import { sleepFor } from "../sleep.ts";
-import { walk } from "../walk.ts";
+import type { QueueNames } from "../streams/names.ts";
+import type { PubAck } from "../streams/publish.ts";
+import { walk } from "../streams/walk.ts";
 import { ensureStateStream } from "./stream.ts";
 
 const EXPECTED = "Nats-Expected-Last-Subject-Sequence";

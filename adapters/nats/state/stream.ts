@@ -5,12 +5,12 @@
  */
 import type { StreamConfig } from "nats.ws";
 import { BrokerRefusedError } from "../../kit/core.ts";
-import { type JetStreamApi, JetStreamError, STREAM_NOT_FOUND, unless } from "../api.ts";
-import { deletions, type NewStream, streamObjection } from "../config.ts";
-import { createStream } from "../create_stream.ts";
-import { nats } from "../library.ts";
-import type { QueueNames } from "../names.ts";
+import { type JetStreamApi, JetStreamError, STREAM_NOT_FOUND, unless } from "../connection/jetstream_api.ts";
+import { nats } from "../connection/library.ts";
 import type { ResolvedNatsOptions } from "../options.ts";
+import { deletions, type NewStream, streamObjection } from "../streams/config.ts";
+import { createStream } from "../streams/create_stream.ts";
+import type { QueueNames } from "../streams/names.ts";
 
 /** The first token of the keys whose changes the server reports to all workers, below the queue's `news`. */
 export const SHARED = "shared";

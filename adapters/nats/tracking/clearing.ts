@@ -4,16 +4,16 @@
  * @module
  */
 import type { JobState } from "../../../src/broker.ts";
-import type { JetStreamApi } from "../api.ts";
-import { allEnded } from "../batched.ts";
-import { freeIds } from "../freed_ids.ts";
+import { allEnded } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import { isNearlyFull } from "../full/headroom.ts";
 import { StreamFullError } from "../full/refusal.ts";
-import { isNearlyFull } from "../headroom.ts";
-import { hasOwnId } from "../identity.ts";
+import { freeIds } from "../ids/freed_ids.ts";
+import { hasOwnId } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { Lookup } from "./lookup.ts";
 import { cancelled, hasEnded, isPending, JOB, type JobRecord, onlyKeepsSignals, trailOf } from "./record.ts";
-import type { JobEntry, JobRecords } from "./records.ts";
+import type { JobEntry, JobRecords } from "./record_store.ts";
 
 interface ClearingDeps {
   readonly queue: NatsQueueState;

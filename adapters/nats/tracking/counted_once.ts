@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { JetStreamApi } from "../api.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { StateStore } from "../state/store.ts";
 import type { HasOutbox, Sender } from "./outbox.ts";
 

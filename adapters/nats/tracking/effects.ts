@@ -6,12 +6,12 @@
 import { AFTER_HEADER, type FollowUp, type NewGroup } from "../../../src/broker.ts";
 import { fromSavedFollowUp, NO_MEMBERS, toSavedFollowUp, withHeader } from "../../kit/core.ts";
 import type { SentMessage } from "../../kit/messages.ts";
-import type { JetStreamApi } from "../api.ts";
-import { allEnded, batched } from "../batched.ts";
-import { PartlyStoredError } from "../enqueue.ts";
-import type { Provisioning } from "../provisioning.ts";
+import { allEnded, batched } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import { PartlyStoredError } from "../enqueue/enqueue.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { NatsRecords } from "../schedules/records.ts";
+import type { Provisioning } from "../streams/provisioning.ts";
 import type { Receipt } from "./counted_once.ts";
 import type { Groups } from "./groups.ts";
 import type { Intake, SentJob } from "./intake.ts";

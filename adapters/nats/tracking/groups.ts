@@ -5,11 +5,11 @@
  */
 import type { FollowUp, GroupQuery, StoredGroup } from "../../../src/broker.ts";
 import { applyMessages, type GroupMessage, type GroupRecord, storedGroupOf } from "../../kit/groups.ts";
-import type { JetStreamApi } from "../api.ts";
-import { batched } from "../batched.ts";
-import { fromToken, toToken } from "../names.ts";
+import { batched } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry } from "../state/store.ts";
+import { fromToken, toToken } from "../streams/names.ts";
 import { CountedOnce, type Receipt, type Receipts } from "./counted_once.ts";
 import { type CarryOut, type HasOutbox, withEffects, withoutEffects } from "./outbox.ts";
 import type { Results } from "./results.ts";

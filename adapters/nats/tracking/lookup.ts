@@ -7,14 +7,14 @@
 import type { JobState, PeekedJob } from "../../../src/broker.ts";
 import { BrokerError } from "../../kit/core.ts";
 import { type GroupRecord, UNFINISHED } from "../../kit/groups.ts";
-import type { JetStreamApi, StoredMessage } from "../api.ts";
-import { hasOwnId, identifyStored, type Location } from "../identity.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import { hasKeptId } from "../ids/kept_ids.ts";
+import type { UniqueIds } from "../ids/unique_ids.ts";
+import { hasOwnId, identifyStored, type Location } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
-import type { UniqueIds } from "../unique/unique_ids.ts";
 import type { Groups } from "./groups.ts";
-import { hasKeptId } from "./kept_ids.ts";
 import { isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
-import type { JobEntry, JobRecords } from "./records.ts";
+import type { JobEntry, JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
 import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
 

@@ -6,11 +6,11 @@
 import { GONE } from "../../../src/broker.ts";
 import { hashOf } from "../../kit/core.ts";
 import { fittedAnswer, type SentMessage } from "../../kit/messages.ts";
-import type { JetStreamApi } from "../api.ts";
-import { batched } from "../batched.ts";
+import { batched } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { cancelled, hasEnded, isSettling, type JobRecord, withSignal, woken } from "./record.ts";
-import type { JobEntry, JobRecords } from "./records.ts";
+import type { JobEntry, JobRecords } from "./record_store.ts";
 
 interface Answer {
   readonly effectId: string;

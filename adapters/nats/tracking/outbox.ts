@@ -8,7 +8,7 @@ import type { FollowUp } from "../../../src/broker.ts";
 import { toSavedFollowUp } from "../../kit/core.ts";
 import type { GroupMessage } from "../../kit/groups.ts";
 import type { SentMessage } from "../../kit/messages.ts";
-import type { JetStreamApi } from "../api.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { RootWrite } from "../schedules/root.ts";
 
 export type Effect = { readonly id: string } & (

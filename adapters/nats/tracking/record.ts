@@ -18,10 +18,10 @@ import {
 } from "../../../src/broker.ts";
 import { messagesOf } from "../../kit/groups.ts";
 import { isAwaited, messagesOfDeleted, signalsAfter } from "../../kit/messages.ts";
-import type { MoveDestination } from "../destination.ts";
-import { type Identity, isSameLocation, type Location } from "../identity.ts";
-import { toToken } from "../names.ts";
+import type { MoveDestination } from "../delivery/destination.ts";
+import { type Identity, isSameLocation, type Location } from "../messages/identity.ts";
 import type { StoredEntry } from "../state/store.ts";
+import { toToken } from "../streams/names.ts";
 import { type HasOutbox, withEffects } from "./outbox.ts";
 import type { AckRemains } from "./results.ts";
 

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { JetStreamApi } from "../api.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { StateEntry, StateStore } from "../state/store.ts";
 
 /** The key of the {@linkcode SweepCursor}. */

@@ -5,12 +5,12 @@
  * @module
  */
 
-import type { JetStreamApi, StoredMessage } from "../api.ts";
-import { batched, getMessage } from "../batched.ts";
+import { batched, getMessage } from "../connection/batched_requests.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { periodTails, SHORT_TAILS } from "../delayed/subjects.ts";
-import { identifyStored } from "../identity.ts";
-import type { QueueNames } from "../names.ts";
-import { walk } from "../walk.ts";
+import { identifyStored } from "../messages/identity.ts";
+import type { QueueNames } from "../streams/names.ts";
+import { walk } from "../streams/walk.ts";
 
 /** Of a stream with more messages, only the newest are read. */
 export const MAX_SCANNED = 10_000;

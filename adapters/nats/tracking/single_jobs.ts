@@ -7,17 +7,17 @@ import type { JobState, PeekedJob, Signal, SignalResult } from "../../../src/bro
 import { NotSupportedError } from "../../kit/core.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
-import type { JetStreamApi } from "../api.ts";
-import { allEnded } from "../batched.ts";
-import { originalLocationOf } from "../destination.ts";
-import { freeIds, type Removed } from "../freed_ids.ts";
-import { hasOwnId, identifyStored } from "../identity.ts";
-import { discardDead, makeReady } from "../parked.ts";
-import { peeked, withRecord } from "../peeked.ts";
+import { peeked, withRecord } from "../admin/peek.ts";
+import { allEnded } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import { originalLocationOf } from "../delivery/destination.ts";
+import { freeIds, type Removed } from "../ids/freed_ids.ts";
+import { hasKeptId } from "../ids/kept_ids.ts";
+import { hasOwnId, identifyStored } from "../messages/identity.ts";
+import { discardDead, makeReady } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { CombinedChanges } from "../state/combined.ts";
 import type { Groups } from "./groups.ts";
-import { hasKeptId } from "./kept_ids.ts";
 import { type Lookup, USE_INDEX } from "./lookup.ts";
 import {
   cancelled,
@@ -31,7 +31,7 @@ import {
   withSignal,
   wokenEarly,
 } from "./record.ts";
-import type { JobRecords } from "./records.ts";
+import type { JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
 
 interface SingleJobsDeps {

@@ -8,21 +8,21 @@
  * @module
  */
 
-import type { JetStreamApi, StoredMessage } from "../api.ts";
-import { allEnded } from "../batched.ts";
+import { allEnded } from "../connection/batched_requests.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import { UNIQUE, type UniqueIds } from "../ids/unique_ids.ts";
 import { LAST_START, sweepLastStart } from "../keys/last_start.ts";
 import { STOPPING } from "../keys/stopping.ts";
-import { KEY } from "../keys/turn.ts";
+import { KEY } from "../keys/stored_turn.ts";
 import type { KeyTurns } from "../keys/turns.ts";
-import { fromToken } from "../names.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { PART, type StateEntry } from "../state/store.ts";
-import { UNIQUE, type UniqueIds } from "../unique/unique_ids.ts";
-import { walk } from "../walk.ts";
+import { fromToken } from "../streams/names.ts";
+import { walk } from "../streams/walk.ts";
 import { GROUP, type GroupState, type Groups } from "./groups.ts";
 import type { Lookup } from "./lookup.ts";
 import { cancelled, hasEnded, isPending, isTracked, JOB, onlyKeepsSignals } from "./record.ts";
-import type { JobEntry, JobRecords } from "./records.ts";
+import type { JobEntry, JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
 import { SWEEP_CURSOR_KEY, type SweepCursor } from "./revived.ts";
 

@@ -1,14 +1,16 @@
 /**
  * Everything for jobs that have records, put together. `record.ts` has the idea, `holding.ts` a worker's part,
- * and `records.ts` the steps that follow each decision.
+ * and `record_store.ts` the steps that follow each decision.
  *
  * @module
  */
+
+import { TakenIds } from "../ids/taken_ids.ts";
+import { UniqueIds } from "../ids/unique_ids.ts";
 import { KeyTurns } from "../keys/turns.ts";
-import type { Provisioning } from "../provisioning.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { NatsRecords } from "../schedules/records.ts";
-import { UniqueIds } from "../unique/unique_ids.ts";
+import type { Provisioning } from "../streams/provisioning.ts";
 import { Effects } from "./effects.ts";
 import { Groups } from "./groups.ts";
 import { Holding } from "./holding.ts";
@@ -16,11 +18,10 @@ import { Intake } from "./intake.ts";
 import { Lookup } from "./lookup.ts";
 import { Mail } from "./mail.ts";
 import type { CarryOut } from "./outbox.ts";
-import { JobRecords } from "./records.ts";
+import { JobRecords } from "./record_store.ts";
 import { Results } from "./results.ts";
 import { NatsSingleJobs } from "./single_jobs.ts";
 import { Sweeper } from "./sweeper.ts";
-import { TakenIds } from "./taken_ids.ts";
 
 export class Tracking {
   readonly queue: NatsQueueState;

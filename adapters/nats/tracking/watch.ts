@@ -8,8 +8,8 @@
 import type { Msg } from "nats.ws";
 import type { JobListener, Watch } from "../../../src/broker.ts";
 import type { Timeout } from "../../kit/core.ts";
+import type { NatsSession } from "../connection/session.ts";
 import type { NatsQueueState } from "../queue_state.ts";
-import type { NatsSession } from "../session.ts";
 import { hasEnded, isSettling, isTracked, type JobRecord, jobRecordKey } from "./record.ts";
 
 /** A write can arrive before the stream has stored it. Its report is repeated after these pauses. */

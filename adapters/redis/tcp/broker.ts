@@ -4,7 +4,7 @@
  * @module
  */
 import { BaseRedisBroker } from "../broker.ts";
-import { RedisConnection } from "../connection.ts";
+import { RedisConnection } from "../connection/connection.ts";
 import { resolveRedisSettings, unusableRedis } from "../settings.ts";
 import { ClusterFinder, clusterSettings } from "./cluster.ts";
 import { FailoverTransport, type PrimaryFinder } from "./failover.ts";

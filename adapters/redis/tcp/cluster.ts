@@ -8,8 +8,9 @@
  *
  * @module
  */
-import type { RedisClient } from "../client.ts";
-import { connectionFailure, type RequestFailure } from "../errors.ts";
+
+import { connectionFailure, type RequestFailure } from "../connection/errors.ts";
+import type { RedisClient } from "../connection/transport.ts";
 import { type RedisSettings, unusableRedis } from "../settings.ts";
 import type { RedisNode } from "./address.ts";
 import { Outage } from "./errors.ts";

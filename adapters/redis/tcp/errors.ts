@@ -4,7 +4,7 @@
  * @module
  */
 import { BrokerError } from "../../kit/core.ts";
-import { connectionFailure, errorReply, RequestFailure } from "../errors.ts";
+import { connectionFailure, errorReply, RequestFailure } from "../connection/errors.ts";
 
 /** A request failed for a reason that a failover, or the end of a slot's move, may remove. */
 export class Unavailable extends BrokerError {}

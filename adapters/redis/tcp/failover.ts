@@ -12,7 +12,7 @@
 import { setTimeout as later } from "node:timers";
 import { closedError } from "../../kit/checked_queue.ts";
 import { BrokerRefusedError } from "../../kit/core.ts";
-import type { RedisClient, Transport } from "../client.ts";
+import type { RedisClient, Transport } from "../connection/transport.ts";
 import type { RedisNode } from "./address.ts";
 import { Outage, Unavailable } from "./errors.ts";
 import { type Endpoint, endpointAt } from "./options.ts";

@@ -10,8 +10,8 @@ import { createClient, createCluster, ErrorReply } from "@redis/client";
 import { TcpBroker } from "./broker.ts";
 import type { RedisTcpOptions } from "./options.ts";
 
+export type { RedisSource, RedisSources } from "../delivery/sources.ts";
 export type { RedisSettings } from "../settings.ts";
-export type { RedisSource, RedisSources } from "../sources.ts";
 export type { RedisTcpOptions, RedisTls } from "./options.ts";
 
 /**

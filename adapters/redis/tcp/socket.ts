@@ -9,7 +9,7 @@
 import { isIP } from "node:net";
 import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import type * as redis from "@redis/client";
-import { connectionFailure, RequestFailure } from "../errors.ts";
+import { connectionFailure, RequestFailure } from "../connection/errors.ts";
 import {
   isFromReplica,
   isNotPrimary,

@@ -4,8 +4,8 @@
  * @module
  */
 import { BrokerError } from "../../kit/core.ts";
-import type { RedisClient, WatchOptions } from "../client.ts";
-import { PING, passOnNews } from "../watch.ts";
+import type { RedisClient, WatchOptions } from "../connection/transport.ts";
+import { PING, passOnNews } from "../delivery/watch.ts";
 import type { Endpoint } from "./options.ts";
 import { RedisSocket } from "./socket.ts";
 

@@ -5,7 +5,7 @@
  */
 import { createHash } from "node:crypto";
 import { closedError } from "../../kit/checked_queue.ts";
-import type { RedisClient, Transport } from "../client.ts";
+import type { RedisClient, Transport } from "../connection/transport.ts";
 import type { Endpoint } from "./options.ts";
 import { type LibraryClient, RedisSocket } from "./socket.ts";
 import { Subscriber } from "./subscriber.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 
-import type { SqlRow, SqlStatement } from "../driver.ts";
-import { prepareStatements, TURN_WAITING } from "../statements.ts";
-import { ADDS, CLAIMS, DELETES, type Prepare, RECOUNTS, UPDATES } from "../uses.ts";
+import type { SqlRow, SqlStatement } from "../connection/driver.ts";
+import { prepareStatements, TURN_WAITING } from "../tables/statements.ts";
+import { ADDS, CLAIMS, DELETES, type Prepare, RECOUNTS, UPDATES } from "../tables/uses.ts";
 import type { BufferedCounts } from "./contents.ts";
 import { statementOf } from "./part.ts";
 import type { BufferRow } from "./row.ts";

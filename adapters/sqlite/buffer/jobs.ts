@@ -5,10 +5,10 @@
  */
 
 import { fromBase64, toBase64 } from "../../kit/core.ts";
-import type { SqlRow, SqlValue } from "../driver.ts";
-import { bodyOf as storedBodyOf } from "../rows.ts";
-import type { Statements } from "../statements.ts";
-import { ADDS, DELETES, JOBS, NOTHING_BUFFERED, type Using } from "../uses.ts";
+import type { SqlRow, SqlValue } from "../connection/driver.ts";
+import { bodyOf as storedBodyOf } from "../tables/rows.ts";
+import type { Statements } from "../tables/statements.ts";
+import { ADDS, DELETES, JOBS, NOTHING_BUFFERED, type Using } from "../tables/uses.ts";
 import type { BufferedJob } from "./contents.ts";
 import type { JobCounts } from "./counts.ts";
 import type { BufferPart, Rows, StatementName } from "./part.ts";

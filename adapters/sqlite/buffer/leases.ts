@@ -4,10 +4,10 @@
  * @module
  */
 
-import type { SqlRow } from "../driver.ts";
-import { seqsOf } from "../rows.ts";
-import type { Statements } from "../statements.ts";
-import { LEASES, type Prepare } from "../uses.ts";
+import type { SqlRow } from "../connection/driver.ts";
+import { seqsOf } from "../tables/rows.ts";
+import type { Statements } from "../tables/statements.ts";
+import { LEASES, type Prepare } from "../tables/uses.ts";
 import type { BufferedLease } from "./contents.ts";
 import type { BufferPart } from "./part.ts";
 import { RecentEntries } from "./recent.ts";

@@ -6,13 +6,13 @@
  *
  * The adapter does not know of the buffer. The statements that a successful job needs have versions here that
  * look in both places. Any other statement first spills the parts that it declares into their tables. So a
- * new statement needs only its flags (`uses.ts`). If you change a statement, change its version here too.
+ * new statement needs only its flags (`tables/uses.ts`). If you change a statement, change its version here too.
  *
  * @module
  */
-import type { SqlDriver, SqlStatement } from "../driver.ts";
-import { prepareStatements } from "../statements.ts";
-import type { Using } from "../uses.ts";
+import type { SqlDriver, SqlStatement } from "../connection/driver.ts";
+import { prepareStatements } from "../tables/statements.ts";
+import type { Using } from "../tables/uses.ts";
 import { JobCounts } from "./counts.ts";
 import { bufferedJobs } from "./jobs.ts";
 import { bufferedLeases } from "./leases.ts";

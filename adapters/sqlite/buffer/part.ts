@@ -1,5 +1,5 @@
-import type { SqlRow, SqlStatement, SqlValue } from "../driver.ts";
-import type { Statements } from "../statements.ts";
+import type { SqlRow, SqlStatement, SqlValue } from "../connection/driver.ts";
+import type { Statements } from "../tables/statements.ts";
 
 /** The result of a statement: its rows, a single row, or nothing. */
 // biome-ignore lint/suspicious/noConfusingVoidType: statements that only write return nothing
@@ -13,7 +13,7 @@ export type StatementName = {
 export interface BufferPart {
   /** Versions of statements that also see the buffer. They have the same parameters and results. */
   readonly statements: { readonly [Name in StatementName]?: (...params: never[]) => Rows };
-  /** The flag of the statements that need this part's rows in the table. See `uses.ts`. */
+  /** The flag of the statements that need this part's rows in the table. See `tables/uses.ts`. */
   readonly flag: number;
   /** Moves all rows to the table. */
   spill(): void;

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Statements } from "../statements.ts";
-import { QUEUES } from "../uses.ts";
+import type { Statements } from "../tables/statements.ts";
+import { QUEUES } from "../tables/uses.ts";
 import type { BufferedQueueColumns } from "./contents.ts";
 import type { BufferPart, StatementName } from "./part.ts";
 import type { BufferRow } from "./row.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { SqlDriver, SqlStatement } from "../driver.ts";
+import type { SqlDriver, SqlStatement } from "../connection/driver.ts";
 import type { BufferedEntry, RecentContents } from "./contents.ts";
 import type { BufferRow } from "./row.ts";
 

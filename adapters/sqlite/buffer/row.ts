@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { SqlDriver, SqlStatement } from "../driver.ts";
+import type { SqlDriver, SqlStatement } from "../connection/driver.ts";
 import type { BufferContents, RecentContents } from "./contents.ts";
 
 const NONE: RecentContents = { newest: [], pages: [] };

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Statements } from "../statements.ts";
-import { type Prepare, SEEN } from "../uses.ts";
+import type { Statements } from "../tables/statements.ts";
+import { type Prepare, SEEN } from "../tables/uses.ts";
 import type { BufferPart } from "./part.ts";
 import { RecentEntries } from "./recent.ts";
 import type { BufferRow } from "./row.ts";

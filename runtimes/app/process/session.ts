@@ -18,7 +18,7 @@ import {
 import { launchWorker, type RunningWorker } from "../../../src/worker/worker.ts";
 import { withQuickStop } from "../../deno/deploy.ts";
 import { DRAIN_MS, type DrainOptions } from "../host.ts";
-import type { Settings } from "../options.ts";
+import type { Settings } from "../options/options.ts";
 import { BackgroundDrains } from "./background_drains.ts";
 import { commandHooks } from "./command_hooks.ts";
 import type { SharedConnection } from "./connections.ts";

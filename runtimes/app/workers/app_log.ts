@@ -5,7 +5,7 @@
  */
 import type { LogSink } from "../../../src/log.ts";
 import { consoleLog, harmless } from "../../platform/workers/console_log.ts";
-import type { Settings, Variables } from "../options.ts";
+import type { Settings, Variables } from "../options/options.ts";
 
 /** Returns the `log` of `createJobs` or of its `worker`, or else the console. It never throws. */
 export function appLog(settings: Settings, env: Variables): LogSink {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { OBJECT_BROKER } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { OBJECT_BROKER } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { env, type WorkersHost } from "./host.ts";

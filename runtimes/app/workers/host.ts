@@ -16,12 +16,12 @@ import { onlyBindings } from "../../platform/workers/env_context.ts";
 import { workersLimits } from "../../platform/workers/limits.ts";
 import { asBrokerCall } from "../../platform/workers/request_meter.ts";
 import { type InvocationOptions, Invocations } from "../../workers/invocations.ts";
-import { DurableObjectBroker } from "../../workers/objects/broker.ts";
+import { DurableObjectBroker } from "../../workers/objects/queue/remote_broker.ts";
 import type { InvocationContext, ObjectNamespace } from "../../workers/types.ts";
-import { brokerWarnings } from "../broker_warnings.ts";
 import { DRAIN_MS, type DrainOptions, type Host } from "../host.ts";
-import type { Settings, Variables } from "../options.ts";
-import { objectPrefix, variablesIn } from "../partition_options.ts";
+import type { Settings, Variables } from "../options/options.ts";
+import { objectPrefix, variablesIn } from "../options/partitions.ts";
+import { brokerWarnings } from "../warnings/broker.ts";
 import { appLog } from "./app_log.ts";
 
 /** Cloudflare ends an invocation 30 seconds after its response. */

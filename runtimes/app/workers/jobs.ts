@@ -7,7 +7,7 @@ import { InvalidOptionError } from "../../../src/errors.ts";
 import { envContext } from "../../platform/workers/env_context.ts";
 import { unpatchFetch } from "../../platform/workers/request_meter.ts";
 import { type BaseJobs, type JobsParts, jobsOn } from "../jobs.ts";
-import type { GivenOptions } from "../options.ts";
+import type { GivenOptions } from "../options/options.ts";
 import { pokingHost } from "./drains/poking_host.ts";
 import { type ConnectUrl, type WorkersHost, workersHost } from "./host.ts";
 import { type ChooseRehearsed, rehearse } from "./rehearsal/rehearse.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { OutboxBatch } from "../../../adapters/sqlite/outbox.ts";
+import type { OutboxBatch } from "../../../adapters/sqlite/enqueue/outbox.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { isScratchName } from "../../../src/diagnostics.ts";
 import { definitionIn } from "../../../src/partitions/definition.ts";
@@ -14,13 +14,13 @@ import type {
   ObjectAnswer,
   ObjectCall,
   QueueObjectStub,
-} from "../../workers/objects/protocol.ts";
+} from "../../workers/objects/queue/protocol.ts";
 import { type QueueObjectOptions, queueObject } from "../../workers/objects/queue_object.ts";
 import type { ObjectContext, ObjectId, ObjectInstance, ObjectNamespace } from "../../workers/types.ts";
 import type { ObjectClass } from "../host.ts";
 import type { BaseJobs, JobsParts } from "../jobs.ts";
-import { objectPrefix, type Partitions, type Variables } from "../partition_options.ts";
-import { unservedQueueCheck } from "../unlisted_handlers.ts";
+import { objectPrefix, type Partitions, type Variables } from "../options/partitions.ts";
+import { unservedQueueCheck } from "../warnings/undeclared_queues.ts";
 import { appLog } from "./app_log.ts";
 import { drainingObject } from "./drains/object.ts";
 import { withSchedulesWhileUsed } from "./former_broker.ts";

@@ -5,7 +5,7 @@
  */
 import { consoleLog, harmless } from "../../platform/workers/console_log.ts";
 import type { ObjectClass } from "../host.ts";
-import type { Settings } from "../options.ts";
+import type { Settings } from "../options/options.ts";
 import { env, namespaceOf } from "./host.ts";
 
 const WARNING =

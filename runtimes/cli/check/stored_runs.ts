@@ -10,7 +10,7 @@ import { QueueAbsentError } from "../../../src/errors.ts";
 import { idToSegment } from "../../../src/util/id_paths.ts";
 import type { SavedJournal } from "../../../src/workflow/check.ts";
 import { type StoredQueue, type StoredRun, storedRuns } from "../../../src/workflow/check_queues.ts";
-import type { Io } from "../io.ts";
+import type { Io } from "../output/io.ts";
 import { allQueues, openQueue } from "../queues.ts";
 import { type Api, ApiError, request } from "../store/api.ts";
 import { apiStore, queueReports } from "../store/api_store.ts";

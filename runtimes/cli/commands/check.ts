@@ -13,13 +13,13 @@ import {
   type StoredQueue,
 } from "../../../src/workflow/check_queues.ts";
 import { CHECKING } from "../../app/process/previews.ts";
-import { announceBroker } from "../broker_notice.ts";
 import { provideCloudflareModule } from "../check/cloudflare_modules.ts";
 import { MAX_LISTED, queuesOfApi, queuesOfBroker } from "../check/stored_runs.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED, JSON_FLAG, URL_FLAG } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
-import { loadWorker } from "../load_worker.ts";
-import { printable } from "../printable.ts";
+import { CommandError, UsageError } from "../input/flags.ts";
+import { announceBroker } from "../output/broker_notice.ts";
+import { printable } from "../output/printable.ts";
+import { loadWorker } from "../process/load_worker.ts";
 import { assertThere, withBroker } from "../queues.ts";
 import { chosenApi } from "../store/api.ts";
 

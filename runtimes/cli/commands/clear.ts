@@ -1,7 +1,7 @@
 import { counted } from "../../../src/util/counted.ts";
-import { UsageError } from "../flags.ts";
+import { UsageError } from "../input/flags.ts";
+import { shownState, storedState } from "../output/states.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { shownState, storedState } from "../states.ts";
 
 const STATES = ["ready", "delayed", "dead", "done"] as const;
 const NAMES = STATES.map(shownState);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { PEEK_FLAGS, peekAt } from "../peeking.ts";
+import { PEEK_FLAGS, peekAt } from "../output/peeking.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({

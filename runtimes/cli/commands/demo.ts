@@ -14,9 +14,9 @@ import { describeBroker } from "../../brokers/spec.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
 import { playDemo } from "../demo/story.ts";
 import { WorkerProcess } from "../demo/worker_process.ts";
-import { UsageError } from "../flags.ts";
+import { UsageError } from "../input/flags.ts";
+import { StoppedError } from "../process/stop_signal.ts";
 import { withBroker } from "../queues.ts";
-import { StoppedError } from "../stop_signal.ts";
 
 export default defineCommand({
   name: "demo",

@@ -6,17 +6,17 @@
 
 import type { Finding } from "../../../src/diagnostics.ts";
 import { FINDING_STATUSES, ok } from "../../../src/diagnostics.ts";
-import { CHECK_NAMES, doctor } from "../../../src/producer/doctor/doctor.ts";
+import { CHECK_NAMES, doctor } from "../../../src/doctor/doctor.ts";
 import { describeBroker } from "../../brokers/spec.ts";
-import { announceBroker } from "../broker_notice.ts";
 import { type Context, defineCommand, FAILED } from "../command.ts";
-import { UsageError } from "../flags.ts";
-import { printable } from "../printable.ts";
+import { UsageError } from "../input/flags.ts";
+import { announceBroker } from "../output/broker_notice.ts";
+import { printable } from "../output/printable.ts";
+import { table } from "../output/table.ts";
+import { StoppedError } from "../process/stop_signal.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import { assertThere, knownWorker, type QueueFlags, withBroker } from "../queues.ts";
 import { type Diagnosis, remoteDoctor } from "../remote_doctor.ts";
-import { StoppedError } from "../stop_signal.ts";
-import { table } from "../table.ts";
 
 /** The most Redis commands of a run, and of each queue's backlog. Those inside scripts count, as on Upstash. */
 const MAX_REDIS_COMMANDS = { run: 3_000, queue: 12 };

@@ -12,7 +12,6 @@ import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
 import { outcomesOf } from "../../../src/worker/drain/report_words.ts";
 import type { EventListener } from "../../../src/worker/events.ts";
 import { harmless } from "../../platform/workers/console_log.ts";
-import { announceBroker } from "../broker_notice.ts";
 import {
   BROKER_FLAG,
   type Context,
@@ -24,17 +23,18 @@ import {
   SIGNAL_EXITS,
   URL_FLAG,
 } from "../command.ts";
-import { EventLog } from "../event_log.ts";
-import { millisecondsAlias, UsageError } from "../flags.ts";
-import { loadWorker } from "../load_worker.ts";
-import { printingLog } from "../log.ts";
+import { millisecondsAlias, UsageError } from "../input/flags.ts";
+import { announceBroker } from "../output/broker_notice.ts";
+import { EventLog } from "../output/event_log.ts";
+import { printingLog } from "../output/log.ts";
+import { progressBar, steadyProgress } from "../output/progress.ts";
 import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
 import { PartitionNeeded } from "../partitions/choice.ts";
 import { type DrainOutcome, drainOpened, drainRemote } from "../partitions/drain.ts";
-import { progressBar, steadyProgress } from "../progress.ts";
+import { loadWorker } from "../process/load_worker.ts";
+import { logStrayFaults } from "../process/stray_faults.ts";
 import { checkSources, defineQueue, openQueue, withBroker } from "../queues.ts";
 import { type Api, chosenApi, request } from "../store/api.ts";
-import { logStrayFaults } from "../stray_faults.ts";
 
 /** The exit code if ready jobs are left, whatever keeps them back. */
 const WORK_LEFT = 3;

@@ -18,7 +18,6 @@ import { sendSkippingInvalid } from "../../../src/producer/skip_invalid.ts";
 import { SPLIT_VALUE } from "../../../src/producer/split_values.ts";
 import { counted } from "../../../src/util/counted.ts";
 import type { BrokerSpec } from "../../brokers/spec.ts";
-import { announceBroker } from "../broker_notice.ts";
 import {
   ANY_QUEUE_FLAG,
   BROKER_FLAG,
@@ -29,13 +28,14 @@ import {
   URL_FLAG,
   WORKER_FLAG,
 } from "../command.ts";
-import { checkFlag, millisecondsAlias, UsageError } from "../flags.ts";
-import { InputError } from "../io.ts";
-import { type JsonInput, openJsonInput } from "../json_input.ts";
-import { printable } from "../printable.ts";
-import { bar, steadyProgress } from "../progress.ts";
+import { checkFlag, millisecondsAlias, UsageError } from "../input/flags.ts";
+import { type JsonInput, openJsonInput } from "../input/json_input.ts";
+import { announceBroker } from "../output/broker_notice.ts";
+import { InputError } from "../output/io.ts";
+import { printable } from "../output/printable.ts";
+import { bar, steadyProgress } from "../output/progress.ts";
+import { StoppedError, unlessStopped } from "../process/stop_signal.ts";
 import { defineQueue, knownWorker, openQueue, withBroker } from "../queues.ts";
-import { StoppedError, unlessStopped } from "../stop_signal.ts";
 import { chosenApi } from "../store/api.ts";
 import { apiProducer } from "../store/api_producer.ts";
 

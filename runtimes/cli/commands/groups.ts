@@ -6,11 +6,11 @@
 import { GROUP_COUNTS } from "../../../src/broker.ts";
 import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
 import { FAILED_HELP } from "../command.ts";
-import { CommandError } from "../flags.ts";
+import { CommandError } from "../input/flags.ts";
 import { ONE_ID } from "../one_job.ts";
-import { printable } from "../printable.ts";
+import { printable } from "../output/printable.ts";
+import { table } from "../output/table.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { table } from "../table.ts";
 
 const COUNTS = [...GROUP_COUNTS, "unfinished"] as const;
 

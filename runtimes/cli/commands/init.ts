@@ -6,13 +6,13 @@
 import { existsSync } from "node:fs";
 import { cp, mkdir, readdir, readFile, realpath, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { agentsFile } from "../agents_file.ts";
 import { defineCommand } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
-import { type Runtime, usableRuntime } from "../installed_runtimes.ts";
-import { systemCodeOf } from "../output.ts";
+import { agentsFile } from "../init/agents_file.ts";
+import { type Runtime, usableRuntime } from "../init/installed_runtimes.ts";
+import { CommandError, UsageError } from "../input/flags.ts";
+import { systemCodeOf } from "../output/output.ts";
+import { printable } from "../output/printable.ts";
 import { isBuilt, PACKAGE_ROOT, packInto, vendorInto } from "../own_package.ts";
-import { printable } from "../printable.ts";
 
 /** The command that installs each template's packages and runs its first job. */
 const FIRST_JOB = {

@@ -10,15 +10,15 @@ import { EXPIRES_HEADER } from "../../../src/job/enqueue/new_jobs.ts";
 import { statusOf } from "../../../src/job/status.ts";
 import type { JobDetails } from "../../../src/producer/single_jobs.ts";
 import { shownDuration } from "../../../src/util/duration_text.ts";
-import { CommandError } from "../flags.ts";
-import { journalLines } from "../journal.ts";
+import { CommandError } from "../input/flags.ts";
 import { noSuchJob, ONE_ID } from "../one_job.ts";
-import { PEEK_FLAGS } from "../peeking.ts";
-import { printable, printableJson, shortened, shownMoment } from "../printable.ts";
+import { journalLines } from "../output/journal.ts";
+import { PEEK_FLAGS } from "../output/peeking.ts";
+import { printable, printableJson, shortened, shownMoment } from "../output/printable.ts";
+import { foldedStack } from "../output/stack_trace.ts";
+import { shownAttempts, shownReason } from "../output/states.ts";
+import { continuesAt, shownJobRef, shownWaits } from "../output/waits.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { foldedStack } from "../stack_trace.ts";
-import { shownAttempts, shownReason } from "../states.ts";
-import { continuesAt, shownJobRef, shownWaits } from "../waits.ts";
 
 export default defineQueueCommand({
   ...ONE_ID,

@@ -4,9 +4,9 @@
  * @module
  */
 import { ID } from "../../../src/job/enqueue/new_jobs.ts";
-import { checkFlag, UsageError } from "../flags.ts";
-import { limitedKeyLine, limitsOf } from "../limits.ts";
-import { printable } from "../printable.ts";
+import { checkFlag, UsageError } from "../input/flags.ts";
+import { limitedKeyLine, limitsOf } from "../output/limits.ts";
+import { printable } from "../output/printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({

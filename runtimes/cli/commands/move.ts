@@ -15,15 +15,15 @@ import { assertRunsCanMove } from "../../../src/move/runs.ts";
 import { SameBrokerError } from "../../../src/move/same_broker.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
-import { UsageError } from "../flags.ts";
-import { withoutWorker } from "../load_worker.ts";
+import { UsageError } from "../input/flags.ts";
 import { intoObject } from "../move/into_objects.ts";
 import { assertSamePartition, retireOldStore } from "../move/partitions.ts";
 import { atSide, workerAt } from "../move/sides.ts";
 import { WorkerBroker } from "../move/worker_broker.ts";
+import { printable } from "../output/printable.ts";
+import { progressBar, steadyProgress } from "../output/progress.ts";
 import { PARTITION_FLAGS } from "../partitions/choice.ts";
-import { printable } from "../printable.ts";
-import { progressBar, steadyProgress } from "../progress.ts";
+import { withoutWorker } from "../process/load_worker.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import {
   allQueues,

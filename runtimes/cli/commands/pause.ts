@@ -1,10 +1,10 @@
 import { NotSupportedError } from "../../../src/errors.ts";
 import { ID } from "../../../src/job/enqueue/new_jobs.ts";
 import { exactDuration } from "../../../src/util/duration_text.ts";
-import { checkFlag, UsageError } from "../flags.ts";
-import { limitedKeyLine } from "../limits.ts";
+import { checkFlag, UsageError } from "../input/flags.ts";
 import { ONE_ID } from "../one_job.ts";
-import { printable } from "../printable.ts";
+import { limitedKeyLine } from "../output/limits.ts";
+import { printable } from "../output/printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({

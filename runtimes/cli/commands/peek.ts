@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { PEEK_FLAGS, peekAt } from "../peeking.ts";
+import { PEEK_FLAGS, peekAt } from "../output/peeking.ts";
+import { storedState } from "../output/states.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { storedState } from "../states.ts";
 
 export default defineQueueCommand({
   name: "peek",

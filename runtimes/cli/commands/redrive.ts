@@ -6,8 +6,8 @@
 import { MAX_REDRIVEN, type RefusedRun } from "../../../src/producer/redrive.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED_HELP } from "../command.ts";
-import { UsageError } from "../flags.ts";
-import { printable } from "../printable.ts";
+import { UsageError } from "../input/flags.ts";
+import { printable } from "../output/printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({

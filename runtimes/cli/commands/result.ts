@@ -1,6 +1,6 @@
 import { FAILED_HELP } from "../command.ts";
 import { ONE_ID } from "../one_job.ts";
-import { printableJson } from "../printable.ts";
+import { printableJson } from "../output/printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({

@@ -4,7 +4,7 @@
  * @module
  */
 import { ID } from "../../../src/job/enqueue/new_jobs.ts";
-import { checkFlag, UsageError } from "../flags.ts";
+import { checkFlag, UsageError } from "../input/flags.ts";
 import { ONE_ID } from "../one_job.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 

@@ -1,6 +1,6 @@
 import { changedFrom, ONE_ID } from "../one_job.ts";
+import { shownState } from "../output/states.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { shownState } from "../states.ts";
 
 export default defineQueueCommand({
   ...ONE_ID,

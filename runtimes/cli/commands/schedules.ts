@@ -1,12 +1,12 @@
 import type { ScheduleDetails } from "../../../src/schedules/details.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
 import { type Context, defineCommand, FAILED_HELP } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
-import { printable, shownMoment } from "../printable.ts";
+import { CommandError, UsageError } from "../input/flags.ts";
+import { printable, shownMoment } from "../output/printable.ts";
+import { table } from "../output/table.ts";
 import { defineQueueCommand, type QueueArgs } from "../queue_command.ts";
 import type { QueueSchedules, ScheduleAction } from "../store/store.ts";
 import { withStore } from "../store/with_store.ts";
-import { table } from "../table.ts";
 
 const DONE = {
   pause: "Paused",

@@ -4,7 +4,7 @@
  * @module
  */
 import { FAILED, FAILED_HELP } from "../command.ts";
-import { UsageError } from "../flags.ts";
+import { UsageError } from "../input/flags.ts";
 import { NAMED_VALUE, parseValue } from "../one_job.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 

@@ -7,16 +7,16 @@ import type { LogSink } from "../../../src/log.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import type { Address } from "../../address.ts";
 import type { Jobs } from "../../app/app_jobs.ts";
-import { brokerSpec } from "../../app/options.ts";
+import { brokerSpec } from "../../app/options/options.ts";
 import { commandHooks } from "../../app/process/command_hooks.ts";
 import { describeBroker } from "../../brokers/spec.ts";
 import { InFlight } from "../../in_flight.ts";
 import { type Context, defineCommand, FAILED_HELP, HANDLER_OPTIONS, SIGNAL_EXITS } from "../command.ts";
-import { EventLog } from "../event_log.ts";
-import { UsageError } from "../flags.ts";
-import { type Entry, loadApp } from "../load_app.ts";
-import { addressOf, logOf, PROCESS_FLAGS } from "../process_flags.ts";
-import { faultFields, logStrayFaults } from "../stray_faults.ts";
+import { UsageError } from "../input/flags.ts";
+import { addressOf, logOf, PROCESS_FLAGS } from "../input/process_flags.ts";
+import { EventLog } from "../output/event_log.ts";
+import { type Entry, loadApp } from "../process/load_app.ts";
+import { faultFields, logStrayFaults } from "../process/stray_faults.ts";
 
 /** The same as wrangler's. */
 const DEFAULT_PORT = "8787";
@@ -43,7 +43,7 @@ may finish within the app's grace (default 10s).`,
   async run(context, { flags, positionals: [file, ...others] }) {
     if (others.length > 0) throw new UsageError("Too many arguments: expected one FILE");
     const log = logOf(flags, context);
-    if (flags.watch) return await (await import("../watch.ts")).runWatching(context, file, log);
+    if (flags.watch) return await (await import("../process/watch.ts")).runWatching(context, file, log);
     await serve(file, addressOf(flags.http ?? defaultPort(context)), context, log);
     return 0;
   },

@@ -7,13 +7,13 @@ import type { QueueSizes } from "../../../src/broker.ts";
 import { MAX_RUNS, type TroubledRuns } from "../../../src/producer/problems.ts";
 import { shownDuration } from "../../../src/util/duration_text.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
-import type { Io } from "../io.ts";
-import { limitsOf } from "../limits.ts";
-import { printable } from "../printable.ts";
+import type { Io } from "../output/io.ts";
+import { limitsOf } from "../output/limits.ts";
+import { printable } from "../output/printable.ts";
+import { table } from "../output/table.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import type { CountedQueue, UnreadQueue } from "../store/store.ts";
 import { withStore } from "../store/with_store.ts";
-import { table } from "../table.ts";
 
 export default defineCommand({
   name: "stats",

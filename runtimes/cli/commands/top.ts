@@ -7,7 +7,7 @@
 import { isEddyError } from "../../../src/errors.ts";
 import { describeBroker } from "../../brokers/spec.ts";
 import { type Context, defineCommand, FAILED_HELP } from "../command.ts";
-import { CommandError } from "../flags.ts";
+import { CommandError } from "../input/flags.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import { assertThere, defineQueue, knownWorker, withBroker } from "../queues.ts";
 import { chosenApi } from "../store/api.ts";

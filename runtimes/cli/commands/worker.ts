@@ -25,9 +25,9 @@ import {
   HANDLER_OPTIONS,
   SIGNAL_EXITS,
 } from "../command.ts";
-import { EventLog } from "../event_log.ts";
-import { UsageError } from "../flags.ts";
-import { loadWorker } from "../load_worker.ts";
+import { UsageError } from "../input/flags.ts";
+import { addressOf, logOf, PROCESS_FLAGS } from "../input/process_flags.ts";
+import { EventLog } from "../output/event_log.ts";
 import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
 import {
   type AppOf,
@@ -35,9 +35,9 @@ import {
   type StartedWorkers,
   startInPartitions,
 } from "../partitions/worker.ts";
-import { addressOf, logOf, PROCESS_FLAGS } from "../process_flags.ts";
+import { loadWorker } from "../process/load_worker.ts";
+import { logStrayFaults } from "../process/stray_faults.ts";
 import { checkSources, withBroker } from "../queues.ts";
-import { logStrayFaults } from "../stray_faults.ts";
 
 /** The default of --max-body-bytes. */
 const MAX_BODY_BYTES = 1_048_576;
@@ -84,7 +84,7 @@ node_modules and hidden folders. On Deno it needs -A.`,
     if (positionals.length > 1) throw new UsageError("Too many arguments: expected one FILE");
     const log = logOf(flags, context);
     if (flags.watch) {
-      const { runWatching } = await import("../watch.ts");
+      const { runWatching } = await import("../process/watch.ts");
       return await runWatching(context, positionals[0], log);
     }
     const { definition, file, isExample } = await loadWorker(positionals[0], context);

@@ -9,10 +9,10 @@ import { defaultSettings, queue } from "../../../src/define/queue.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { inCheckout } from "../checkout.ts";
-import { CommandError } from "../flags.ts";
-import { invocation } from "../help.ts";
-import type { Io } from "../io.ts";
-import { progressBar } from "../progress.ts";
+import { CommandError } from "../input/flags.ts";
+import { invocation } from "../output/help.ts";
+import type { Io } from "../output/io.ts";
+import { progressBar } from "../output/progress.ts";
 import type { Shell } from "../shell.ts";
 import type { LogEntry, WorkerProcess } from "./worker_process.ts";
 

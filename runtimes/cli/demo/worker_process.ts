@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { CommandError } from "../flags.ts";
+import { CommandError } from "../input/flags.ts";
 import { programPath } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
 

@@ -11,7 +11,7 @@ import { type BrokerQueue, MEMBER_HEADER, type NewGroup, type NewJob } from "../
 import { byteLength } from "../../../src/define/body.ts";
 import { readMembership, withHeader, writeMembership } from "../../../src/job/groups/headers.ts";
 import { fromSavedFollowUp } from "../../../src/job/saved.ts";
-import { CommandError } from "../flags.ts";
+import { CommandError } from "../input/flags.ts";
 
 /** Returns the queue of an object as the target of a move. */
 export function intoObject(target: BrokerQueue): BrokerQueue {

@@ -5,7 +5,7 @@
  */
 import type { Broker } from "../../../src/broker.ts";
 import { type Membership, membershipOf, replaceMembership } from "../../../src/partitions/membership.ts";
-import { CommandError } from "../flags.ts";
+import { CommandError } from "../input/flags.ts";
 import { WorkerBroker } from "./worker_broker.ts";
 
 export async function assertSamePartition(from: Broker, to: Broker): Promise<void> {

@@ -7,7 +7,7 @@
 import type { Broker } from "../../../src/broker.ts";
 import type { BrokerSpec } from "../../brokers/spec.ts";
 import type { Context } from "../command.ts";
-import { UsageError } from "../flags.ts";
+import { UsageError } from "../input/flags.ts";
 import { withBroker } from "../queues.ts";
 import { WORKER_SCHEME, WorkerApi } from "./worker_api.ts";
 import { WorkerBroker } from "./worker_broker.ts";

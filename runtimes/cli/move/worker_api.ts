@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { OBJECT_BROKER } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { OBJECT_BROKER } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { isToken } from "../../../src/http/auth.ts";
-import type { MoveOffer } from "../../../src/http/move.ts";
+import type { MoveOffer } from "../../../src/http/routes/move.ts";
 import type { Context } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
+import { CommandError, UsageError } from "../input/flags.ts";
 import { PartitionNeeded } from "../partitions/choice.ts";
 import { type Api, ApiError, type ApiRequest, request } from "../store/api.ts";
 

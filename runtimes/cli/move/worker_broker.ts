@@ -7,9 +7,15 @@
 
 import type { Broker, BrokerQueue, Capability, MovedJob, QueueSettings } from "../../../src/broker.ts";
 import { type QueueDefinition, queue as queueNamed } from "../../../src/define/queue.ts";
-import { MOVE_VERBS, type MoveOffer, receivedBody, type SentBody, sentBody } from "../../../src/http/move.ts";
-import { objectLimits } from "../../workers/objects/protocol.ts";
-import { CommandError } from "../flags.ts";
+import {
+  MOVE_VERBS,
+  type MoveOffer,
+  receivedBody,
+  type SentBody,
+  sentBody,
+} from "../../../src/http/routes/move.ts";
+import { objectLimits } from "../../workers/objects/queue/protocol.ts";
+import { CommandError } from "../input/flags.ts";
 import type { WorkerApi } from "./worker_api.ts";
 
 type Queue = Required<BrokerQueue>;

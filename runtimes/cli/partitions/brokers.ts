@@ -5,14 +5,14 @@
  */
 
 import type { Broker } from "../../../src/broker.ts";
-import { type Admit, admission } from "../../../src/partitions/admission.ts";
 import type { PartitionList } from "../../../src/partitions/list.ts";
-import { objectPrefix, type Partitions, variablesIn } from "../../app/partition_options.ts";
+import { type Admit, admission } from "../../../src/partitions/list_check.ts";
+import { objectPrefix, type Partitions, variablesIn } from "../../app/options/partitions.ts";
 import { connectBroker } from "../../brokers/open.ts";
 import { type BrokerSpec, chooseBroker, UnusableBroker } from "../../brokers/spec.ts";
 import type { Context } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
-import { partitionsOfWorker } from "../load_worker.ts";
+import { CommandError, UsageError } from "../input/flags.ts";
+import { partitionsOfWorker } from "../process/load_worker.ts";
 import { assertPartition } from "./choice.ts";
 
 interface ChosenPartitions extends Partitions {

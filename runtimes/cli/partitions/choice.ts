@@ -4,7 +4,7 @@
  * @module
  */
 import { didYouMean } from "../../../src/util/validate.ts";
-import { type Flags, type ParsedArgs, UsageError } from "../flags.ts";
+import { type Flags, type ParsedArgs, UsageError } from "../input/flags.ts";
 
 /** One partition, by its name or by a key. */
 export interface PartitionChoice {

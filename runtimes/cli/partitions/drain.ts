@@ -13,7 +13,7 @@ import {
 } from "../../../src/partitions/drains.ts";
 import type { DrainDeps, DrainReport } from "../../../src/worker/drain/drain.ts";
 import type { Context } from "../command.ts";
-import type { EventLog } from "../event_log.ts";
+import type { EventLog } from "../output/event_log.ts";
 import { checkSources } from "../queues.ts";
 import type { OpenPartitions } from "./brokers.ts";
 import { reportIn } from "./run.ts";

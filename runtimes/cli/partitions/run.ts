@@ -4,11 +4,11 @@
  * @module
  */
 import { type Command, type Context, FAILED } from "../command.ts";
-import { type Flags, type ParsedArgs, UsageError } from "../flags.ts";
-import type { Io } from "../io.ts";
-import { printable, printableJson } from "../printable.ts";
-import { linesOf } from "../report.ts";
-import { StoppedError } from "../stop_signal.ts";
+import { type Flags, type ParsedArgs, UsageError } from "../input/flags.ts";
+import { linesOf } from "../output/error_report.ts";
+import type { Io } from "../output/io.ts";
+import { printable, printableJson } from "../output/printable.ts";
+import { StoppedError } from "../process/stop_signal.ts";
 import { chosenApi, partitionAt, type TargetFlags } from "../store/api.ts";
 import { choiceOf, keyFlagOf, PartitionNeeded } from "./choice.ts";
 

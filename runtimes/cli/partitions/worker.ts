@@ -12,7 +12,7 @@ import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { launchWorker } from "../../../src/worker/worker.ts";
 import type { FetchHandler } from "../../address.ts";
 import { describeBroker } from "../../brokers/spec.ts";
-import type { EventLog } from "../event_log.ts";
+import type { EventLog } from "../output/event_log.ts";
 import { checkSources } from "../queues.ts";
 import type { OpenPartitions } from "./brokers.ts";
 

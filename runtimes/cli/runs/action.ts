@@ -8,8 +8,8 @@ import type { BulkAction, BulkPage, BulkResult, RunFilter } from "../../../src/j
 import { ACTS_ON, endsKey, isStop, withPage } from "../../../src/job/list/types.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED } from "../command.ts";
-import { printable, printableJson } from "../printable.ts";
-import { progressBar } from "../progress.ts";
+import { printable, printableJson } from "../output/printable.ts";
+import { progressBar } from "../output/progress.ts";
 import { ApiError } from "../store/api.ts";
 import { type RunsContext, runPages } from "./list.ts";
 

@@ -8,8 +8,8 @@ import type { RunFilter } from "../../../src/job/list/types.ts";
 import { STATUSES } from "../../../src/job/status.ts";
 import { parseDuration } from "../../../src/util/parse_duration.ts";
 import { FILTER } from "../../../src/workflow/list/list.ts";
-import { checkFlag, type Flags, type FlagValues, UsageError } from "../flags.ts";
-import { shortened } from "../printable.ts";
+import { checkFlag, type Flags, type FlagValues, UsageError } from "../input/flags.ts";
+import { shortened } from "../output/printable.ts";
 
 export const FILTER_FLAGS = {
   state: { kind: "choice", of: STATUSES, alsoTakes: ["held", "dead"], help: "only runs in this state" },

@@ -6,10 +6,10 @@
 
 import type { ListedRun, RunFilter, RunPage } from "../../../src/job/list/types.ts";
 import { FAILING, groupFailures } from "../../../src/job/list/types.ts";
-import type { Io } from "../io.ts";
-import { printable, printableJson, shellWord, shortened, shownMoment } from "../printable.ts";
+import type { Io } from "../output/io.ts";
+import { printable, printableJson, shellWord, shortened, shownMoment } from "../output/printable.ts";
+import { table } from "../output/table.ts";
 import type { ManagedRuns } from "../store/store.ts";
-import { table } from "../table.ts";
 
 /** The most runs that the HTTP API returns at once. */
 const PAGE_LIMIT = 1_000;

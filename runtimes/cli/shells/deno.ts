@@ -8,7 +8,7 @@ import { openSqlite } from "../../brokers/node_sqlite.ts";
 import { serveHttp } from "../../deno/http_server.ts";
 import { denoPlatform } from "../../platform/deno.ts";
 import { inCheckout } from "../checkout.ts";
-import { UsageError } from "../flags.ts";
+import { UsageError } from "../input/flags.ts";
 import { programPath } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
 

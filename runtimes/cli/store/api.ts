@@ -6,7 +6,7 @@
 import { isToken } from "../../../src/http/auth.ts";
 import type { Platform } from "../../../src/platform.ts";
 import type { Context } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
+import { CommandError, UsageError } from "../input/flags.ts";
 import { assertPartition, type PartitionChoice, PartitionNeeded } from "../partitions/choice.ts";
 
 export interface Api {

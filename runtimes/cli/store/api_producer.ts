@@ -7,7 +7,7 @@ import { Buffer } from "node:buffer";
 import type { Enqueued } from "../../../src/broker.ts";
 import { EnqueueError, InvalidBodyError } from "../../../src/errors.ts";
 import type { Producer } from "../../../src/producer/producer.ts";
-import { CommandError } from "../flags.ts";
+import { CommandError } from "../input/flags.ts";
 import { type Api, ApiError, request } from "./api.ts";
 
 /** Only the API knows the queue's schema. If a body does not fit, no job of that call is enqueued. */

@@ -6,7 +6,7 @@
 
 import type { LimitedKey } from "../../../src/broker.ts";
 import { ResultTimeoutError } from "../../../src/errors.ts";
-import type { QueueReport } from "../../../src/http/queue_reports.ts";
+import type { QueueReport } from "../../../src/http/monitoring/queue_reports.ts";
 import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
 import { GROUPS_PER_PAGE } from "../../../src/job/groups/lookup.ts";
 import type { BulkPage, RunPage } from "../../../src/job/list/types.ts";
@@ -15,7 +15,7 @@ import { idToSegment } from "../../../src/util/id_paths.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
 import type { SavedJournal } from "../../../src/workflow/check.ts";
 import type { ChangedJob } from "../../../src/workflow/control.ts";
-import { CommandError } from "../flags.ts";
+import { CommandError } from "../input/flags.ts";
 import { type Api, ApiError, request } from "./api.ts";
 import type { ManagedQueue, ManagedRuns, QueueSchedules, ShownJob, Store } from "./store.ts";
 

@@ -13,7 +13,7 @@ import type {
   PeekOptions,
   QueueSizes,
 } from "../../../src/broker.ts";
-import type { QueueReport } from "../../../src/http/queue_reports.ts";
+import type { QueueReport } from "../../../src/http/monitoring/queue_reports.ts";
 import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
 import type { BulkAction, BulkPage, RunFilter, RunPage } from "../../../src/job/list/types.ts";
 import type { PausedKey } from "../../../src/job/paused_keys/changes.ts";
@@ -25,7 +25,7 @@ import type { ScheduleDetails } from "../../../src/schedules/details.ts";
 import type { SavedJournal } from "../../../src/workflow/check.ts";
 import type { ChangedJob } from "../../../src/workflow/control.ts";
 import type { RunStatus } from "../../../src/workflow/journal/details.ts";
-import type { SendOptions, SendResult } from "../../../src/workflow/sending.ts";
+import type { SendOptions, SendResult } from "../../../src/workflow/send_message.ts";
 
 /** The queues that the command line names, or all queues if it names none. */
 export interface Store {

@@ -6,8 +6,8 @@
 
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { definitionIn } from "../../../src/partitions/definition.ts";
-import { announceBroker } from "../broker_notice.ts";
 import type { Context } from "../command.ts";
+import { announceBroker } from "../output/broker_notice.ts";
 import { chosenPartitions } from "../partitions/brokers.ts";
 import { defineQueue, knownWorker, type QueueFlags, withBroker } from "../queues.ts";
 import { chosenApi, type TargetFlags } from "./api.ts";

@@ -7,8 +7,8 @@
 import { counted } from "../../../src/util/counted.ts";
 import { shownDuration } from "../../../src/util/duration_text.ts";
 import { notesOf, troublesOf } from "../commands/stats.ts";
-import type { Io } from "../io.ts";
-import { printable } from "../printable.ts";
+import type { Io } from "../output/io.ts";
+import { printable } from "../output/printable.ts";
 import { hasNewDead, type TopQueue } from "./recent.ts";
 
 /** The state of all queues at a time. */

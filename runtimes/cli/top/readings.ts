@@ -8,7 +8,7 @@ import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import type { QueueDefinition } from "../../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
-import type { QueueReport } from "../../../src/http/queue_reports.ts";
+import type { QueueReport } from "../../../src/http/monitoring/queue_reports.ts";
 import { offered } from "../../../src/job/offered.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { troubledRuns } from "../../../src/producer/problems.ts";
@@ -18,7 +18,7 @@ import {
   readQueue,
   suspicionsOf,
 } from "../../../src/worker/history/activity.ts";
-import type { Io } from "../io.ts";
+import type { Io } from "../output/io.ts";
 import { allQueues, openQueue } from "../queues.ts";
 
 /** Returns the present state of all queues that are shown. */

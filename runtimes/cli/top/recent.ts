@@ -6,7 +6,7 @@
  */
 
 import type { QueueSizes } from "../../../src/broker.ts";
-import type { QueueReport } from "../../../src/http/queue_reports.ts";
+import type { QueueReport } from "../../../src/http/monitoring/queue_reports.ts";
 import type { QueueStats } from "../../../src/worker/events.ts";
 import type { QueueActivity } from "../../../src/worker/history/activity.ts";
 

@@ -24,12 +24,12 @@ import { consoleLog, harmless } from "../../platform/workers/console_log.ts";
 import { workersLimits } from "../../platform/workers/limits.ts";
 import type { WorkersPlatformOptions } from "../../platform/workers.ts";
 import type { ObjectContext } from "../types.ts";
-import { ObjectAlarm } from "./alarm.ts";
-import { gapAfter, goesOn, growingGaps } from "./gaps.ts";
-import { Overflow, type OverflowOptions } from "./overflow.ts";
-import { PacedEvents } from "./paced_events.ts";
-import { objectPlatform } from "./platform.ts";
-import { SchedulesOnce } from "./schedules_once.ts";
+import { Overflow, type OverflowOptions } from "./drains/overflow.ts";
+import { PacedEvents } from "./drains/paced_events.ts";
+import { ObjectAlarm } from "./shared/alarm.ts";
+import { objectPlatform } from "./shared/platform.ts";
+import { gapAfter, goesOn, growingGaps } from "./shared/poll_gaps.ts";
+import { SchedulesOnce } from "./shared/schedules_once.ts";
 
 export interface BrokerDrainsOptions
   extends Pick<DrainDeps, "queues" | "budget" | "log" | "on">,

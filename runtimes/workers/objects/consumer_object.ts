@@ -16,7 +16,7 @@ import type { WorkersPlan } from "../../platform/workers/limits.ts";
 import { type DefinitionSource, definitionOf } from "../definition.ts";
 import type { ObjectContext, ObjectInstance } from "../types.ts";
 import { BrokerDrains } from "./broker_drains.ts";
-import { type GapOptions, type Gaps, growingGaps } from "./gaps.ts";
+import { type GapOptions, type Gaps, growingGaps } from "./shared/poll_gaps.ts";
 
 export interface ConsumerObjectOptions<Env> {
   readonly definition: DefinitionSource<Env>;

@@ -4,9 +4,9 @@
  *
  * Handlers run in the object, next to the jobs:
  * - Claims, renewals and settlements are function calls. They cost no requests, so handlers can use the whole
- *   budget of an event (50 or 10,000 requests). Each event renews it (`events.ts`).
+ *   budget of an event (50 or 10,000 requests). Each event renews it (`shared/events.ts`).
  * - Enqueues are served while a handler waits for something, and between two claims.
- * - A job starts only after its claim is on disk (`draining_broker.ts`). A job that crashes the object has
+ * - A job starts only after its claim is on disk (`queue/draining_broker.ts`). A job that crashes the object has
  *   used up an attempt.
  * - Each queue has an object of its own, so it never delays another queue. Within an object all jobs share a
  *   thread and 128 MB of memory. A handler that computes for a long time delays enqueues. A job that crashes
@@ -18,7 +18,7 @@
  * @module
  */
 import { DurableObject } from "cloudflare:workers";
-import type { FollowUpRoute, OutboxBatch } from "../../../adapters/sqlite/outbox.ts";
+import type { FollowUpRoute, OutboxBatch } from "../../../adapters/sqlite/enqueue/outbox.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { isScratchName } from "../../../src/diagnostics.ts";
 import { describeThrown } from "../../../src/errors.ts";
@@ -36,15 +36,11 @@ import type { WorkersPlan } from "../../platform/workers/limits.ts";
 import { workersPlatform } from "../../platform/workers.ts";
 import { type DefinitionSource, definitionOf } from "../definition.ts";
 import type { ObjectContext, ObjectId, ObjectInstance } from "../types.ts";
-import { ObjectAlarm } from "./alarm.ts";
-import { DurableObjectBroker } from "./broker.ts";
-import { DrainingBroker, turn } from "./draining_broker.ts";
-import { ObjectDrains } from "./drains.ts";
-import { DueRecords } from "./due_records.ts";
-import { ObjectEvents } from "./events.ts";
-import { findObject } from "./other_objects.ts";
-import { OutboxRelay, SEND_TIMEOUT_MS } from "./outbox_relay.ts";
-import { objectPlatform } from "./platform.ts";
+import { ObjectDrains } from "./queue/drain_timing.ts";
+import { DrainingBroker, turn } from "./queue/draining_broker.ts";
+import { DueRecords } from "./queue/due_records.ts";
+import { findObject } from "./queue/other_objects.ts";
+import { OutboxRelay, SEND_TIMEOUT_MS } from "./queue/outbox_relay.ts";
 import {
   type CallDepth,
   type FollowUpReceiver,
@@ -53,11 +49,15 @@ import {
   type ObjectCall,
   type QueueObjectStub,
   replyTo,
-} from "./protocol.ts";
-import { ObjectQueues, OWN_LEASE } from "./queues.ts";
-import { SchedulesOnce } from "./schedules_once.ts";
-import { ObjectSockets, type SocketContext } from "./sockets.ts";
-import { UnservedWork } from "./unserved_work.ts";
+} from "./queue/protocol.ts";
+import { DurableObjectBroker } from "./queue/remote_broker.ts";
+import { ObjectSockets, type SocketContext } from "./queue/sockets.ts";
+import { ObjectQueues, OWN_LEASE } from "./queue/stored_queues.ts";
+import { UnservedWork } from "./queue/undeclared_queues.ts";
+import { ObjectAlarm } from "./shared/alarm.ts";
+import { ObjectEvents } from "./shared/events.ts";
+import { objectPlatform } from "./shared/platform.ts";
+import { SchedulesOnce } from "./shared/schedules_once.ts";
 
 export interface QueueObjectOptions<Env> {
   /** The worker whose handlers run in the object. By default the object only keeps jobs. */

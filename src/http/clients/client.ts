@@ -20,7 +20,7 @@ import { parseDuration } from "../../util/parse_duration.ts";
 import type { SavedJournal } from "../../workflow/check.ts";
 import type { RestartOptions } from "../../workflow/control.ts";
 import type { RunStatus } from "../../workflow/journal/details.ts";
-import type { SendOptions, SendResult } from "../../workflow/sending.ts";
+import type { SendOptions, SendResult } from "../../workflow/send_message.ts";
 import { type QueueClient, queueClient } from "./queue_client.ts";
 
 export type { QueueClient };

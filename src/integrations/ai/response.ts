@@ -14,7 +14,7 @@ import type { StreamTokenOptions } from "../../job/streams/token.ts";
 import { MAX_SIGNAL_LENGTH } from "../../job/waits/signal.ts";
 import { storedId } from "../../names.ts";
 import type { Producer } from "../../producer/producer.ts";
-import type { SendOptions } from "../../workflow/sending.ts";
+import type { SendOptions } from "../../workflow/send_message.ts";
 import type { Post, Sent, UserMessage } from "./protocol.ts";
 
 const ID = v.pipe(v.string(), v.nonEmpty(), v.maxLength(200));

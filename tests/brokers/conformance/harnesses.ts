@@ -8,7 +8,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { EngineUnderTest, Harness } from "../../../adapters/conformance/case.ts";
+import type { EngineUnderTest, Harness } from "../../../adapters/conformance/run_cases.ts";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SqliteBroker, type SqlSource } from "../../../adapters/sqlite/mod.ts";
 import { NATS_LACKS } from "./nats_engine.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { EngineUnderTest, Harness } from "../../../adapters/conformance/case.ts";
+import type { EngineUnderTest, Harness } from "../../../adapters/conformance/run_cases.ts";
 import type { Broker } from "../../../src/broker.ts";
 
 export const NATS_LACKS: Harness["lacks"] = {

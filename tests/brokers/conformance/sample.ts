@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ConformanceCase } from "../../../adapters/conformance/case.ts";
+import type { ConformanceCase } from "../../../adapters/conformance/run_cases.ts";
 
 /** The stride of most such runs in CI. A release has the stride 1, which runs all cases. */
 export const SAMPLE_STRIDE: number = 4;

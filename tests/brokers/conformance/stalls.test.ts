@@ -1,7 +1,7 @@
 /** A case must pass wherever a busy machine stalls it, since some engines go by a real clock. */
 import { afterEach, expect, setSystemTime, test } from "bun:test";
-import { applies, type ConformanceCase, LONG_MS, runCase } from "../../../adapters/conformance/case.ts";
 import { cases } from "../../../adapters/conformance/cases.ts";
+import { applies, type ConformanceCase, LONG_MS, runCase } from "../../../adapters/conformance/run_cases.ts";
 import type { Broker } from "../../../src/broker.ts";
 import { memoryHarness } from "./harnesses.ts";
 

@@ -2,8 +2,8 @@
 import { afterAll, afterEach, expect, mock, spyOn, test } from "bun:test";
 import * as library from "nats.ws";
 import { BaseNatsBroker } from "../../../adapters/nats/broker.ts";
+import { signNonce } from "../../../adapters/nats/connection/nkey_signature.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
-import { signNonce } from "../../../adapters/nats/nkey_signature.ts";
 import { startNats } from "../../support/nats_server.ts";
 
 function newUser() {

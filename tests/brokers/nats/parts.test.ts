@@ -3,10 +3,11 @@
 import "../../support/nats_library.ts";
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { ServerClock } from "../../../adapters/nats/clock.ts";
-import { Consumer } from "../../../adapters/nats/consumers.ts";
+import { ServerClock } from "../../../adapters/nats/connection/server_clock.ts";
 import { DelayedJobs } from "../../../adapters/nats/delayed/known_jobs.ts";
 import { laterTail, parseLater } from "../../../adapters/nats/delayed/subjects.ts";
+import { Consumer } from "../../../adapters/nats/delivery/consumers.ts";
+import { type HeldDelivery, type NatsLease, NatsLeases } from "../../../adapters/nats/delivery/leases.ts";
 import {
   asciiJson,
   decodeHeaders,
@@ -16,15 +17,14 @@ import {
   ownHeaders,
   readEnvelope,
   toNats,
-} from "../../../adapters/nats/envelope.ts";
-import { type HeldDelivery, type NatsLease, NatsLeases } from "../../../adapters/nats/leases.ts";
+} from "../../../adapters/nats/messages/envelope.ts";
 import {
   type PulledJob,
   parseAckSubject,
   receivedDeliveries,
   storedMs,
-} from "../../../adapters/nats/message.ts";
-import { queueNamesOf } from "../../../adapters/nats/names.ts";
+} from "../../../adapters/nats/messages/pulled_job.ts";
+import { queueNamesOf } from "../../../adapters/nats/streams/names.ts";
 
 /** Returns headers as they arrive. */
 const sent = (list: HeaderList) => decodeHeaders(new TextEncoder().encode(String(toNats(list))));

@@ -1,9 +1,9 @@
 /** `nats://`: its addresses, its failures, and the order in which a cluster's nodes are dialled. */
 import { afterAll, expect, test } from "bun:test";
-import { NatsLink } from "../../../adapters/nats/link.ts";
+import { NatsLink } from "../../../adapters/nats/connection/link.ts";
+import { tcpTarget } from "../../../adapters/nats/connection/tcp.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { resolveNatsOptions } from "../../../adapters/nats/options.ts";
-import { tcpTarget } from "../../../adapters/nats/tcp.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { chooseBroker, describeBroker } from "../../../runtimes/brokers/spec.ts";
 import { problems, runDoctor } from "../../core/producer/doctor/examine.ts";

@@ -1,6 +1,6 @@
 /** The warning about a cluster whose version loses jobs, and the text of a request that has no time left. */
 import { expect, test } from "bun:test";
-import { NatsLink } from "../../../adapters/nats/link.ts";
+import { NatsLink } from "../../../adapters/nats/connection/link.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { resolveNatsOptions } from "../../../adapters/nats/options.ts";
 import { bunPlatform, chooseBroker, openBroker } from "../../../runtimes/bun/mod.ts";

@@ -6,7 +6,7 @@ import {
   errorReply,
   harmlessPartOf,
   RequestFailure,
-} from "../../../adapters/redis/errors.ts";
+} from "../../../adapters/redis/connection/errors.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
 
 const HOST = "https://host";

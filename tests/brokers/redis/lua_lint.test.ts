@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import type { FunctionDeclaration, Identifier, Node } from "luaparse";
 import { EXCHANGE_OVERHEAD_BYTES, OVERHEAD_BYTES } from "../../../adapters/redis/enqueue_parts.ts";
-import { lua } from "../../../adapters/redis/scripts/lua.ts";
+import { lua } from "../../../adapters/redis/scripts/base/lua.ts";
 import * as SCRIPTS from "../../../adapters/redis/scripts/mod.ts";
 import { LuaScript } from "../../support/lua/script.ts";
 import { lintLua } from "../../support/lua_lint.ts";

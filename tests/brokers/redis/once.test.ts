@@ -3,8 +3,8 @@
 
 import { expect, test } from "bun:test";
 import { Redis } from "@upstash/redis";
-import { HttpClient } from "../../../adapters/redis/http_client.ts";
-import { subscribe } from "../../../adapters/redis/http_watch.ts";
+import { subscribe } from "../../../adapters/redis/http/subscriber.ts";
+import { HttpClient } from "../../../adapters/redis/http/transport.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { BrokerError } from "../../../src/errors.ts";
 

@@ -11,11 +11,11 @@ import {
   evictionProblem,
   readEvictionInfo,
   restartWarning,
-} from "../../../adapters/redis/data_loss.ts";
+} from "../../../adapters/redis/connection/data_loss.ts";
+import { planSettlements, tokensOf } from "../../../adapters/redis/delivery/settle.ts";
 import { splitIntoParts } from "../../../adapters/redis/enqueue_parts.ts";
-import { resolveRedisOptions } from "../../../adapters/redis/options.ts";
-import { fromEscaped, newRecord, readRecord } from "../../../adapters/redis/record.ts";
-import { planSettlements, tokensOf } from "../../../adapters/redis/settlements.ts";
+import { fromEscaped, newRecord, readRecord } from "../../../adapters/redis/format/job_record.ts";
+import { resolveRedisOptions } from "../../../adapters/redis/http/options.ts";
 import type { Delivery, NewJob, Priority, Settlement, Verdict } from "../../../src/broker.ts";
 import { fromBase64, toBase64 } from "../../../src/util/base64.ts";
 

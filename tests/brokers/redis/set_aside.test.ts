@@ -1,7 +1,7 @@
 /** Verdicts that wait for room in a key. `../full/redis.test.ts` has each kind of verdict. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { ACK, DEAD, leaseId, take } from "../../../adapters/conformance/steps.ts";
-import { MAX_SET_ASIDE } from "../../../adapters/redis/scripts/set_aside.ts";
+import { MAX_SET_ASIDE } from "../../../adapters/redis/scripts/delivery/set_aside.ts";
 import { createJobs, PermanentError, queue } from "../../../runtimes/app/mod.ts";
 import { eventually } from "../../support/eventually.ts";
 import { passRedisTime } from "../../support/redis_clock.ts";

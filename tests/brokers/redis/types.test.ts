@@ -15,7 +15,7 @@ import {
   settle,
   take,
 } from "../../../adapters/conformance/steps.ts";
-import { KEY_NAMES } from "../../../adapters/redis/scripts/head.ts";
+import { KEY_NAMES } from "../../../adapters/redis/scripts/base/head.ts";
 import type { BrokerQueue, Delivery, JobState, NewJob, Verdict } from "../../../src/broker.ts";
 import { BrokerError } from "../../../src/errors.ts";
 import { redisForFile } from "../../support/redis_fixture.ts";

@@ -1,7 +1,7 @@
 /** Tests subscriptions that are missing, broken or dead. */
 import { expect, test } from "bun:test";
 import { put, take } from "../../../adapters/conformance/steps.ts";
-import { allowedSilenceMs } from "../../../adapters/redis/http_watch.ts";
+import { allowedSilenceMs } from "../../../adapters/redis/http/subscriber.ts";
 import { RedisBroker, type RedisBrokerOptions } from "../../../adapters/redis/mod.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";

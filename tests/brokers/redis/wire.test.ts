@@ -4,7 +4,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { Redis as Library } from "@upstash/redis";
 import { Redis } from "@upstash/redis/cloudflare";
-import { HttpClient } from "../../../adapters/redis/http_client.ts";
+import { HttpClient } from "../../../adapters/redis/http/transport.ts";
 
 interface Sent {
   readonly method: string;

@@ -3,7 +3,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import { waitFor } from "../../../adapters/conformance/signal_steps.ts";
 import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
-import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
 import type { BrokerQueue, Delivery } from "../../../src/broker.ts";

@@ -13,12 +13,12 @@ import {
   take,
   takeOne,
 } from "../../../adapters/conformance/steps.ts";
-import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { DurableObjectBroker } from "../../../runtimes/workers/objects/broker.ts";
-import { DueRecords } from "../../../runtimes/workers/objects/due_records.ts";
-import type { ObjectCall } from "../../../runtimes/workers/objects/protocol.ts";
-import { ObjectQueues } from "../../../runtimes/workers/objects/queues.ts";
+import { DueRecords } from "../../../runtimes/workers/objects/queue/due_records.ts";
+import type { ObjectCall } from "../../../runtimes/workers/objects/queue/protocol.ts";
+import { DurableObjectBroker } from "../../../runtimes/workers/objects/queue/remote_broker.ts";
+import { ObjectQueues } from "../../../runtimes/workers/objects/queue/stored_queues.ts";
 import type { AlarmStorage, ObjectNamespace } from "../../../runtimes/workers/types.ts";
 import { ANY_SIGNAL, type Broker, type BrokerQueue, type Settlement } from "../../../src/broker.ts";
 import { objectStorage } from "../../hosts/workers/object_storage.ts";

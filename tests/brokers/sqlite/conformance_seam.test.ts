@@ -6,7 +6,7 @@
  */
 
 import { Database } from "bun:sqlite";
-import type { Harness } from "../../../adapters/conformance/case.ts";
+import type { Harness } from "../../../adapters/conformance/run_cases.ts";
 import {
   type SqlDriver,
   SqliteBroker,

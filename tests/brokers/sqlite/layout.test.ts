@@ -21,8 +21,8 @@ import {
   settle,
   take,
 } from "../../../adapters/conformance/steps.ts";
-import { prepareSchema } from "../../../adapters/sqlite/schema.ts";
-import { prepareStatements } from "../../../adapters/sqlite/statements.ts";
+import { prepareSchema } from "../../../adapters/sqlite/tables/schema.ts";
+import { prepareStatements } from "../../../adapters/sqlite/tables/statements.ts";
 import type { BrokerQueue, Delivery } from "../../../src/broker.ts";
 import { Scratch } from "../../support/sqlite_scratch.ts";
 

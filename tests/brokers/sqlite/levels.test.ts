@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { type PerLevel, shareOut } from "../../../adapters/kit/levels.ts";
-import { shareWithin, type WaitingBytes } from "../../../adapters/sqlite/claim.ts";
+import { shareWithin, type WaitingBytes } from "../../../adapters/sqlite/delivery/claim.ts";
 
 const NEVER: PerLevel<number> = [0, 0, 0];
 

@@ -1,6 +1,6 @@
 /** Tests the waits of SQLite's transactions. */
 import { expect, test } from "bun:test";
-import { elapse } from "../../../adapters/sqlite/patience.ts";
+import { elapse } from "../../../adapters/sqlite/connection/busy_wait.ts";
 
 test("a time in the past causes no warning", async () => {
   const warned: string[] = [];

@@ -12,9 +12,9 @@ import {
   settle,
   take,
 } from "../../../adapters/conformance/steps.ts";
-import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { ObjectQueues } from "../../../runtimes/workers/objects/queues.ts";
+import { ObjectQueues } from "../../../runtimes/workers/objects/queue/stored_queues.ts";
 import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
 import { type Broker, type BrokerQueue, ENDED_KNOWN_MS, GONE, type QueueRules } from "../../../src/broker.ts";
 import { queue as declare } from "../../../src/mod.ts";

@@ -2,7 +2,7 @@
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { claim, ids, put, take } from "../../../adapters/conformance/steps.ts";
-import { TransactionQueue } from "../../../adapters/sqlite/transactions.ts";
+import { TransactionQueue } from "../../../adapters/sqlite/connection/transactions.ts";
 import { BrokerError } from "../../../src/errors.ts";
 import { Scratch } from "../../support/sqlite_scratch.ts";
 

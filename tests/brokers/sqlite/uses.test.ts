@@ -1,20 +1,20 @@
-/** Compares the flags of each statement (`adapters/sqlite/uses.ts`) with what SQLite does when it runs it. */
+/** Compares the flags of each statement (`adapters/sqlite/tables/uses.ts`) with what SQLite does when it runs it. */
 import { Database } from "bun:sqlite";
 import { describe, expect, test } from "bun:test";
 import type { BufferedQueueColumns } from "../../../adapters/sqlite/buffer/contents.ts";
 import { JobCounts } from "../../../adapters/sqlite/buffer/counts.ts";
 import { statementOf } from "../../../adapters/sqlite/buffer/part.ts";
 import { BufferRow } from "../../../adapters/sqlite/buffer/row.ts";
-import type { SqlDriver, SqlRow, SqlValue } from "../../../adapters/sqlite/driver.ts";
-import { FollowUpOutbox } from "../../../adapters/sqlite/outbox.ts";
-import { prepareSchema } from "../../../adapters/sqlite/schema.ts";
+import type { SqlDriver, SqlRow, SqlValue } from "../../../adapters/sqlite/connection/driver.ts";
+import { FollowUpOutbox } from "../../../adapters/sqlite/enqueue/outbox.ts";
+import { prepareSchema } from "../../../adapters/sqlite/tables/schema.ts";
 import {
   prepareStatements,
   TURN_HELD,
   TURN_NEXT,
   TURN_WAITING,
-} from "../../../adapters/sqlite/statements.ts";
-import * as Use from "../../../adapters/sqlite/uses.ts";
+} from "../../../adapters/sqlite/tables/statements.ts";
+import * as Use from "../../../adapters/sqlite/tables/uses.ts";
 
 interface Declared {
   readonly sql: string;

@@ -4,9 +4,9 @@ import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { type Broker, BrokerError, defineWorker, Producer, queue } from "../../../src/mod.ts";
-import { admission } from "../../../src/partitions/admission.ts";
 import { type DrainFunction, drainPartitions } from "../../../src/partitions/drains.ts";
 import { PartitionList } from "../../../src/partitions/list.ts";
+import { admission } from "../../../src/partitions/list_check.ts";
 import type { BudgetOptions } from "../../../src/worker/drain/drain.ts";
 
 const mails = queue<number>("mails");

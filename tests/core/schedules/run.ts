@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, test } from "bun:test";
-import type { EngineUnderTest, Harness } from "../../../adapters/conformance/case.ts";
+import type { EngineUnderTest, Harness } from "../../../adapters/conformance/run_cases.ts";
 import { scheduleCases } from "./cases.ts";
 import { recordCases } from "./record_cases.ts";
 import { Station } from "./station.ts";

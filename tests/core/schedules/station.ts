@@ -1,4 +1,4 @@
-import type { EngineUnderTest } from "../../../adapters/conformance/case.ts";
+import type { EngineUnderTest } from "../../../adapters/conformance/run_cases.ts";
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { setTimer } from "../../../runtimes/platform/shared/long_timer.ts";
 import {

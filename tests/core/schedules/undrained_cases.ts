@@ -1,7 +1,7 @@
 /** The warning that nothing drains a queue, for work with a due time. */
 import { same } from "../../../adapters/conformance/assert.ts";
 import { job } from "../../../adapters/conformance/steps.ts";
-import { checkBacklogs, readBacklog } from "../../../src/producer/doctor/backlog.ts";
+import { checkBacklogs, readBacklog } from "../../../src/doctor/backlog.ts";
 import { every } from "../../../src/schedules/mod.ts";
 import { activityOf, readQueue } from "../../../src/worker/history/activity.ts";
 import { HOUR, MINUTE, type ScheduleCase, type Station } from "./station.ts";

@@ -1,7 +1,7 @@
 /** A slow disposer of the app's context never changes how a job has ended. */
 import { describe, expect, test } from "bun:test";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { withApp } from "../../../runtimes/app/app_definition.ts";
+import { withApp } from "../../../runtimes/app/options/definition.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { defineWorker } from "../../../src/compat/define_worker.ts";
 import type { Job } from "../../../src/define/job.ts";

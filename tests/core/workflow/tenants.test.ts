@@ -1,8 +1,8 @@
 /** A handler's new jobs get the app's `headers()`, and its context lasts while any of its code runs. */
 import { describe, expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { withApp } from "../../../runtimes/app/app_definition.ts";
 import { createJobs, type JobsOptions, jobFor, queue } from "../../../runtimes/app/mod.ts";
+import { withApp } from "../../../runtimes/app/options/definition.ts";
 import { testJobs } from "../../../runtimes/testing.ts";
 import { defineWorker, type HandledQueue } from "../../../src/mod.ts";
 import { noStrayRejections, World } from "../../support/world.ts";

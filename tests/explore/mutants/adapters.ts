@@ -137,7 +137,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-fence",
     loses: "a verdict with an expired lease is reported as lost",
-    file: "adapters/sqlite/settle.ts",
+    file: "adapters/sqlite/delivery/settle.ts",
     search: `if (lease.ended) return lease.held === undefined || lease.held.has(seq) ? "lost" : "done";`,
     replace: `if (lease.ended) return "done";`,
     tests: SQLITE,
@@ -145,7 +145,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-idempotent-claim",
     loses: "a repeated claim returns the same deliveries",
-    file: "adapters/sqlite/claim.ts",
+    file: "adapters/sqlite/delivery/claim.ts",
     search: "if (!known.ended && known.held !== undefined) {",
     replace: "if (known.ended && known.held !== undefined) {",
     tests: SQLITE,
@@ -153,7 +153,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-finished-leases",
     loses: "an ended lease is remembered",
-    file: "adapters/sqlite/leases.ts",
+    file: "adapters/sqlite/delivery/leases.ts",
     search: "sql.endLease.run(now + REMEMBER_LEASE_MS, JSON.stringify(lost), n);",
     replace: "sql.forgetLease.run(n);",
     tests: SQLITE,
@@ -161,7 +161,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-release-uncharged",
     loses: "a release returns the attempt",
-    file: "adapters/sqlite/statements.ts",
+    file: "adapters/sqlite/tables/statements.ts",
     search: "SET state = 'ready', attempts = attempts - 1, turn",
     replace: "SET state = 'ready', turn",
     tests: SQLITE,
@@ -169,7 +169,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-suspicion",
     loses: "a job whose worker vanished is a suspect",
-    file: "adapters/sqlite/statements.ts",
+    file: "adapters/sqlite/tables/statements.ts",
     search: "SET state = 'ready', suspect = 1, turn",
     replace: "SET state = 'ready', turn",
     tests: SQLITE,
@@ -177,7 +177,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-lease-expiry",
     loses: "only expired leases are taken back",
-    file: "adapters/sqlite/statements.ts",
+    file: "adapters/sqlite/tables/statements.ts",
     search: "WHERE queue = ? AND ended = 0 AND until <= ? ORDER BY until LIMIT ?",
     replace: "WHERE queue = ? AND ended = 0 AND until >= ? ORDER BY until LIMIT ?",
     tests: SQLITE,
@@ -185,7 +185,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-dedupe",
     loses: "an id chosen by the caller keeps a second job out",
-    file: "adapters/sqlite/enqueue.ts",
+    file: "adapters/sqlite/enqueue/enqueue.ts",
     search: "job.dedupe && isTaken(tables, id, now)",
     replace: "false",
     tests: SQLITE,
@@ -193,7 +193,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-id-held",
     loses: "an id stays taken until its job has ended",
-    file: "adapters/sqlite/ids.ts",
+    file: "adapters/sqlite/enqueue/ids.ts",
     search: "if (sql.holdersOfId.get(queue, id) !== undefined) return true;",
     replace: "",
     tests: SQLITE,
@@ -201,7 +201,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-id-window",
     loses: "an id stays taken for its window after its job ended",
-    file: "adapters/sqlite/settle.ts",
+    file: "adapters/sqlite/delivery/settle.ts",
     search: "if (hasEnded && holdsId(delivery)) startWindow(tables, seq, now, verdict.keepIdMs);",
     replace: "",
     tests: SQLITE,
@@ -209,7 +209,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-reserve",
     loses: "enqueues leave room on the disk to run the jobs that are there",
-    file: "adapters/sqlite/file.ts",
+    file: "adapters/sqlite/connection/file.ts",
     search: "const mustFit = addsJobs && this.lacksRoom();",
     replace: "const mustFit = false;",
     tests: ["tests/brokers/sqlite/full.test.ts", "tests/brokers/sqlite/full_disk.test.ts"],
@@ -217,7 +217,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-spare-pages",
     loses: "enqueues leave pages in the database to run the jobs that are there",
-    file: "adapters/sqlite/connection.ts",
+    file: "adapters/sqlite/connection/connection.ts",
     search: "if (addsJobs) keepSpare(sql);",
     replace: "",
     tests: ["tests/brokers/sqlite/full.test.ts", "tests/brokers/sqlite/full_disk.test.ts"],
@@ -225,7 +225,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-begin-to-write",
     loses: "an enqueue in the caller's transaction does not fail because others write",
-    file: "adapters/sqlite/schema.ts",
+    file: "adapters/sqlite/tables/schema.ts",
     search: "sql.beginToWrite.run();",
     replace: "",
     tests: ["tests/brokers/sqlite/enqueue_sync.test.ts"],
@@ -233,7 +233,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-request-id",
     loses: "an enqueue sent again adds nothing",
-    file: "adapters/sqlite/enqueue.ts",
+    file: "adapters/sqlite/enqueue/enqueue.ts",
     search: "if (before !== undefined && Number(before.until) > now) {",
     replace: "if (before !== undefined && Number(before.until) < now) {",
     tests: SQLITE,
@@ -241,7 +241,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "sqlite-cancelled-job-is-reported",
     loses: "renewals report a cancelled job after the other jobs of its lease are done",
-    file: "adapters/sqlite/settle.ts",
+    file: "adapters/sqlite/delivery/settle.ts",
     search: "if (lease.held.size === 0 && lease.stopping.length === 0) endLease",
     replace: "if (lease.held.size === 0) endLease",
     tests: ["tests/brokers/sqlite/single_jobs.test.ts"],
@@ -266,7 +266,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-fence",
     loses: "a verdict with an expired lease is reported as lost",
-    file: "adapters/redis/scripts/settle.ts",
+    file: "adapters/redis/scripts/delivery/settle.ts",
     search: "(is_lost and 'l' or 'd')",
     replace: "'d'",
     tests: REDIS,
@@ -274,7 +274,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-idempotent-claim",
     loses: "a repeated claim returns the same deliveries",
-    file: "adapters/redis/scripts/claim.ts",
+    file: "adapters/redis/scripts/delivery/claim.ts",
     search: "if repeated then return repeated,",
     replace: "if repeated then return {},",
     tests: REDIS,
@@ -282,7 +282,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-finished-leases",
     loses: "a late copy of a claim takes nothing",
-    file: "adapters/redis/scripts/claim.ts",
+    file: "adapters/redis/scripts/delivery/claim.ts",
     search: "if held.err then return {} end",
     replace: "if held.err then call('DEL', lease_key(request.id)) end",
     tests: REDIS,
@@ -290,7 +290,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-no-level-starves",
     loses: "a waiting level is skipped at most seven times",
-    file: "adapters/redis/scripts/pick.ts",
+    file: "adapters/redis/scripts/delivery/pick.ts",
     search: "if has_normal and normal >= ",
     replace: "if has_normal and normal >= 1000 + ",
     tests: REDIS,
@@ -298,7 +298,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-release-uncharged",
     loses: "a release takes the attempt back, and a vanished holder does not",
-    file: "adapters/redis/scripts/leases.ts",
+    file: "adapters/redis/scripts/delivery/leases.ts",
     search: "if charge then",
     replace: "if true then",
     tests: REDIS,
@@ -306,7 +306,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-suspicion",
     loses: "a job whose worker vanished is a suspect",
-    file: "adapters/redis/scripts/leases.ts",
+    file: "adapters/redis/scripts/delivery/leases.ts",
     search: "suspect = '1'",
     replace: "",
     tests: REDIS,
@@ -314,7 +314,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-picks-what-fits",
     loses: "a claim takes no more out of the queue than its reply brings",
-    file: "adapters/redis/scripts/add.ts",
+    file: "adapters/redis/scripts/enqueue/add.ts",
     search: "measure(q, largest)",
     replace: "",
     tests: ["tests/brokers/redis/requests.test.ts"],
@@ -322,7 +322,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-turn-kept",
     loses: "a level whose job went back keeps its turn",
-    file: "adapters/redis/scripts/pick.ts",
+    file: "adapters/redis/scripts/delivery/pick.ts",
     search: "batch.is_full = true",
     replace: "batch.is_full = true save_passed(normal, low)",
     tests: ["tests/brokers/redis/requests.test.ts"],
@@ -330,7 +330,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-dedupe",
     loses: "an id chosen by the caller keeps a second job out",
-    file: "adapters/redis/scripts/ids.ts",
+    file: "adapters/redis/scripts/ids/ids.ts",
     search: "return was_free",
     replace: "return true",
     tests: REDIS,
@@ -338,7 +338,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-running-limit",
     loses: "all workers together hold no more jobs than the rules allow",
-    file: "adapters/redis/scripts/limits.ts",
+    file: "adapters/redis/scripts/limits/rules.ts",
     search: "rules.running - state.held",
     replace: "rules.running",
     tests: REDIS,
@@ -346,7 +346,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-turn-lasts",
     loses: "a held job keeps its turn until it has ended",
-    file: "adapters/redis/scripts/keys.ts",
+    file: "adapters/redis/scripts/limits/keys.ts",
     search: "line.turn < most_of(q, line) and length_of(line) > 0",
     replace: "length_of(line) > 0",
     tests: REDIS,
@@ -354,7 +354,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-claim-frees-id",
     loses: "a claim frees an id that is only taken while its job waits",
-    file: "adapters/redis/scripts/ids.ts",
+    file: "adapters/redis/scripts/ids/ids.ts",
     search: "q.untracked[record] = id",
     replace: "",
     tests: REDIS,
@@ -362,7 +362,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-newest-save",
     loses: "a late copy of an older save does not replace a newer one",
-    file: "adapters/redis/scripts/saves.ts",
+    file: "adapters/redis/scripts/delivery/saves.ts",
     search: "text >= string.sub(verdict.saved, 2, -2)",
     replace: "false",
     tests: REDIS,
@@ -370,7 +370,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-id-window",
     loses: "an id is free again after its job and the dedupe window have ended",
-    file: "adapters/redis/scripts/settle.ts",
+    file: "adapters/redis/scripts/delivery/settle.ts",
     search: "end_id(name)",
     replace: "local _ = name",
     tests: REDIS,
@@ -378,7 +378,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-request-id",
     loses: "an enqueue sent again adds nothing",
-    file: "adapters/redis/scripts/enqueue.ts",
+    file: "adapters/redis/scripts/enqueue/enqueue.ts",
     search: "if not answer then",
     replace: "if true then",
     tests: REDIS,
@@ -386,7 +386,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-renew-only-what-is-held",
     loses: "an expired lease is not renewed",
-    file: "adapters/redis/scripts/exchange.ts",
+    file: "adapters/redis/scripts/delivery/exchange.ts",
     search: "call('ZSCORE', LEASES, id)",
     replace: "true",
     tests: REDIS,
@@ -394,7 +394,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-request-deadline",
     loses: "every request ends",
-    file: "adapters/redis/http_client.ts",
+    file: "adapters/redis/http/transport.ts",
     search: "timer = setTimeout(() => deadline.abort(), this.timeoutMs + extraMs - stalledMs);",
     replace: "",
     tests: ["tests/brokers/redis/requests.test.ts"],
@@ -402,7 +402,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-plain-replies",
     loses: "the library leaves texts in replies as they are",
-    file: "adapters/redis/http_client.ts",
+    file: "adapters/redis/http/transport.ts",
     search: "{ opts: { automaticDeserialization: false } }",
     replace: "{ opts: {} }",
     tests: ["tests/brokers/redis/user_client.test.ts"],
@@ -410,7 +410,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-sends-once",
     loses: "the client sends nothing twice by itself",
-    file: "adapters/redis/http_client.ts",
+    file: "adapters/redis/http/transport.ts",
     search: "const response = await this.#pool.fetch(url + path, {",
     replace:
       "const send = (to: string, init: RequestInit) => fetch(to, init).catch(() => fetch(to, init)); const response = await send(url + path, {",
@@ -419,7 +419,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-redirect",
     loses: "neither the token nor a job follows a redirect",
-    file: "adapters/redis/http_client.ts",
+    file: "adapters/redis/http/transport.ts",
     search: `redirect: "manual",`,
     replace: `redirect: "follow",`,
     tests: ["tests/brokers/redis/once.test.ts"],
@@ -427,7 +427,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-eviction-policy",
     loses: "a Redis that may evict is refused",
-    file: "adapters/redis/data_loss.ts",
+    file: "adapters/redis/connection/data_loss.ts",
     search: `info.policy !== undefined && info.policy !== "noeviction"`,
     replace: `info.policy === ""`,
     tests: ["tests/brokers/redis/guard.test.ts"],
@@ -435,7 +435,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-evicted-keys",
     loses: "keys that were evicted under a running worker are noticed",
-    file: "adapters/redis/data_loss.ts",
+    file: "adapters/redis/connection/data_loss.ts",
     search: "info.evicted !== undefined && info.evicted > evictedBefore",
     replace: "info.evicted === -1",
     tests: ["tests/brokers/redis/guard.test.ts"],
@@ -443,7 +443,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-flush",
     loses: "keys that vanish under a running worker are noticed",
-    file: "adapters/redis/scripts/head.ts",
+    file: "adapters/redis/scripts/base/head.ts",
     search: "if ARGV[1] ~= '' and state.",
     replace: "if false and state.",
     tests: ["tests/brokers/redis/guard.test.ts"],
@@ -459,7 +459,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-sound-keys",
     loses: "nothing is moved if a key has the wrong type",
-    file: "adapters/redis/scripts/writes.ts",
+    file: "adapters/redis/scripts/base/writes.ts",
     search: "insist(change.undos[i])",
     replace: "",
     tests: ["tests/brokers/redis/types.test.ts"],
@@ -475,7 +475,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-undeliverable",
     loses: "a job that is too large for a response holds up no other",
-    file: "adapters/redis/scripts/pick.ts",
+    file: "adapters/redis/scripts/delivery/pick.ts",
     search: "if whole_size(record) > batch.most_record then",
     replace: "if #record < 0 then",
     tests: ["tests/brokers/redis/producer.test.ts"],
@@ -483,7 +483,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-owner-committed",
     loses: "a change that its owner committed is not undone",
-    file: "adapters/redis/scripts/undo_log.ts",
+    file: "adapters/redis/scripts/base/undo_log.ts",
     search: "if owner ~= '' and not contains",
     replace: "if false and not contains",
     tests: ["tests/brokers/redis/fan_out.test.ts"],

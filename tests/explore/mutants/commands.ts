@@ -9,7 +9,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-forced-end",
     loses: "a process that the worker's code ended counts as failed",
-    file: "runtimes/cli/end_guard.ts",
+    file: "runtimes/cli/process/end_guard.ts",
     search: "process.exitCode = FAILED;",
     replace: "",
     tests: ["tests/surfaces/cli/ended.test.ts"],
@@ -17,7 +17,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-stray-faults",
     loses: "a fault outside of any job ends no other job",
-    file: "runtimes/cli/stray_faults.ts",
+    file: "runtimes/cli/process/stray_faults.ts",
     search: "for (const event of EVENTS) process.on(event, report);",
     replace: "",
     tests: ["tests/surfaces/cli/ended.test.ts"],
@@ -25,7 +25,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-unreadable-faults",
     loses: "a fault outside of any job that throws when it is read ends no job",
-    file: "runtimes/cli/stack_trace.ts",
+    file: "runtimes/cli/output/stack_trace.ts",
     search: `  } catch {
     return [];`,
     replace: `  } catch (error) {
@@ -35,7 +35,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-half-a-line",
     loses: "a line that was not read to its end is no job",
-    file: "runtimes/cli/stop_signal.ts",
+    file: "runtimes/cli/process/stop_signal.ts",
     search: "const item = await Promise.race([stopped, items.next()]);",
     replace:
       "const item = await Promise.race([stopped.catch(() => ({ done: true }) as const), items.next()]);",
@@ -52,7 +52,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-no-empty-flag",
     loses: "a flag whose variable is not set is not taken for a value",
-    file: "runtimes/cli/flags.ts",
+    file: "runtimes/cli/input/flags.ts",
     search: 'if (token.value === "") throw',
     replace: 'if (token.value === "\\0") throw',
     tests: ["tests/surfaces/cli/usage.test.ts"],
@@ -60,7 +60,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-quiet-empty-queue",
     loses: "a queue that runs empty after each job has no line for each",
-    file: "runtimes/cli/job_totals.ts",
+    file: "runtimes/cli/output/job_totals.ts",
     search: "if (isTime && isIdle(queue))",
     replace: "if (isIdle(queue))",
     tests: ["tests/surfaces/cli/logging.test.ts"],
@@ -68,7 +68,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-empty-in-time",
     loses: "the end of the last job is logged with the last verdict, not a lease later",
-    file: "runtimes/cli/job_totals.ts",
+    file: "runtimes/cli/output/job_totals.ts",
     search: `    this.#logIfIdle(name, queue);
     this.#timer ??=`,
     replace: "    this.#timer ??=",
@@ -85,7 +85,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-second-signal",
     loses: "a second signal prints how many jobs stay held",
-    file: "runtimes/cli/end_guard.ts",
+    file: "runtimes/cli/process/end_guard.ts",
     search: "if (this.#lastWords !== undefined) printNow(this.#lastWords());",
     replace: "",
     tests: ["tests/surfaces/cli/worker.test.ts"],

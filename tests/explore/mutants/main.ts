@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { UsageError } from "../../../runtimes/cli/flags.ts";
+import { UsageError } from "../../../runtimes/cli/input/flags.ts";
 import { runScript } from "../../support/script.ts";
 import { MUTANTS } from "./list.ts";
 import type { Mutant } from "./mutant.ts";

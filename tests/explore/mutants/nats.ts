@@ -14,7 +14,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-ack-policy",
     loses: "a consumer whose acks are not explicit is refused",
-    file: "adapters/nats/config.ts",
+    file: "adapters/nats/streams/config.ts",
     search: "if (config.ack_policy !== nats.AckPolicy.Explicit) {",
     replace: "if (config.ack_policy === nats.AckPolicy.NotSet) {",
     tests: REFUSALS,
@@ -22,7 +22,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-max-deliver",
     loses: "a consumer that gives up jobs which still have attempts left is refused",
-    file: "adapters/nats/config.ts",
+    file: "adapters/nats/streams/config.ts",
     search: "if (maxDeliver > 0 && maxDeliver < leastMaxDeliver) {",
     replace: "if (maxDeliver === 0) {",
     tests: REFUSALS,
@@ -30,7 +30,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-discard",
     loses: "a stream that drops its oldest jobs when it is full is refused",
-    file: "adapters/nats/config.ts",
+    file: "adapters/nats/streams/config.ts",
     search: "if (limited.length > 0 && config.discard !== nats.DiscardPolicy.New) {",
     replace: "if (limited.length < 0) {",
     tests: REFUSALS,
@@ -38,7 +38,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-max-age",
     loses: "a stream that drops jobs by their age is refused",
-    file: "adapters/nats/config.ts",
+    file: "adapters/nats/streams/config.ts",
     search: "if (config.max_age > 0) {",
     replace: "if (config.max_age < 0) {",
     tests: REFUSALS,
@@ -46,7 +46,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-gives-back-again",
     loses: "a released job whose copy is stored is ended, even if the first attempt failed between the two",
-    file: "adapters/nats/settle.ts",
+    file: "adapters/nats/delivery/settle.ts",
     search: "this.releaseLater(helds);",
     replace: "",
     tests: ["tests/explore/chaos/ws_proxy.test.ts"],
@@ -54,7 +54,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-strays-go-back",
     loses: "jobs that come after their claim has failed are released at once",
-    file: "adapters/nats/claim.ts",
+    file: "adapters/nats/delivery/claim.ts",
     search: "if (isLate) this.#late(message);",
     replace: "if (isLate) return;",
     tests: PULL,
@@ -62,7 +62,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-handed-to-nobody",
     loses: "a delivery that reached nobody makes no suspect and uses no attempt",
-    file: "adapters/nats/claims.ts",
+    file: "adapters/nats/delivery/claim_registry.ts",
     search: "message.received = receivedDeliveries(message.received, ageMs, leaseMs);",
     replace: "void receivedDeliveries(message.received, ageMs, leaseMs);",
     tests: PULL,
@@ -70,7 +70,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-acks-are-read",
     loses: "an ack counts only once the server is known to have read it",
-    file: "adapters/nats/settle.ts",
+    file: "adapters/nats/delivery/settle.ts",
     search: "const replies = await session.call(verb, leftMs, asked);",
     replace: `session.call(verb, leftMs, asked).catch(() => {});
     const replies = asked.map(() => null);`,
@@ -79,7 +79,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-dead-letter-first",
     loses: "a dead letter is stored before its job is ended",
-    file: "adapters/nats/settle.ts",
+    file: "adapters/nats/delivery/settle.ts",
     search: "const { acks, failure } = await tryPublish(session, verb, timeoutMs, copies);",
     replace: `await this.#end(session, copies.map(({ held }) => held), verb, timeoutMs);
     const { acks, failure } = await tryPublish(session, verb, timeoutMs, copies);`,
@@ -88,7 +88,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-uncommitted",
     loses: "a message that its stream has not committed is published again",
-    file: "adapters/nats/publish.ts",
+    file: "adapters/nats/streams/publish.ts",
     search: `return seq === 0 && duplicate ? "unknown"`,
     replace: `return seq < 0 ? "unknown"`,
     tests: ["tests/brokers/nats/uncommitted.test.ts"],
@@ -96,7 +96,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-watchdog",
     loses: "a connection that hangs is abandoned",
-    file: "adapters/nats/link.ts",
+    file: "adapters/nats/connection/link.ts",
     search: "pingInterval: pingEveryMs,",
     replace: "pingInterval: pingEveryMs + 3_600_000,",
     tests: CONNECTION,
@@ -104,7 +104,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-late-verdicts",
     loses: "no verdict is sent once its lease's deadline has passed",
-    file: "adapters/nats/leases.ts",
+    file: "adapters/nats/delivery/leases.ts",
     search: "if (lease === undefined || now < lease.deadline) return lease;",
     replace: "if (lease === undefined || now < Number.MAX_VALUE) return lease;",
     tests: CONNECTION,
@@ -112,7 +112,7 @@ export const NATS: readonly Mutant[] = [
   {
     name: "nats-look-makes-none",
     loses: "peek does not create a queue with a misspelt name",
-    file: "adapters/nats/provisioning.ts",
+    file: "adapters/nats/streams/provisioning.ts",
     search: "if (found === undefined && !makes) this.#absent(wanted.name);",
     replace: "if (found === undefined && wanted.name === undefined) this.#absent(wanted.name);",
     tests: ["tests/brokers/nats/absent.test.ts"],

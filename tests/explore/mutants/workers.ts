@@ -65,7 +65,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-overdue-alarm",
     loses: "an overdue alarm is set again, even if nothing calls the object",
-    file: "runtimes/workers/objects/alarm.ts",
+    file: "runtimes/workers/objects/shared/alarm.ts",
     search: "this.#clock.setTimer(leftMs, () => this.#watch())",
     replace: "undefined",
     tests: ["tests/hosts/workers/object_rules.test.ts"],
@@ -73,7 +73,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-waiting-alarm",
     loses: "an alarm that waits for the event of the last one is not written again",
-    file: "runtimes/workers/objects/alarm.ts",
+    file: "runtimes/workers/objects/shared/alarm.ts",
     search: "this.#handledAt = Number.POSITIVE_INFINITY;",
     replace: "",
     tests: ["tests/hosts/workers/object_rules.test.ts"],
@@ -81,7 +81,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-slow-alarm",
     loses: "an alarm that is only slow is not replaced for ever",
-    file: "runtimes/workers/objects/alarm.ts",
+    file: "runtimes/workers/objects/shared/alarm.ts",
     search: "2 * this.#overdueMs",
     replace: "this.#overdueMs",
     tests: ["tests/hosts/workers/object_rules.test.ts"],

@@ -1,5 +1,5 @@
 import { availableParallelism } from "node:os";
-import { UsageError } from "../../../runtimes/cli/flags.ts";
+import { UsageError } from "../../../runtimes/cli/input/flags.ts";
 import { runScript } from "../../support/script.ts";
 import { ENGINES, type EngineName, playOn } from "./engines.ts";
 import { generatePlan } from "./generate.ts";

@@ -3,7 +3,7 @@ import { setSystemTime, spyOn } from "bun:test";
 import { join } from "node:path";
 import { connect } from "nats.ws";
 import { job } from "../../../adapters/conformance/steps.ts";
-import { ServerClock } from "../../../adapters/nats/clock.ts";
+import { ServerClock } from "../../../adapters/nats/connection/server_clock.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import * as eddy from "../../../runtimes/app/mod.ts";
 import { startGateway } from "../../../tools/gateway/gateway.ts";

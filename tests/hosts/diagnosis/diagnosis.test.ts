@@ -1,7 +1,7 @@
 // needs: browser, redis, nats
 /** The API, the first page and the doctor agree on each case. `SCREENSHOTS=FOLDER` saves the pages. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { CHECK_NAMES } from "../../../src/producer/doctor/doctor.ts";
+import { CHECK_NAMES } from "../../../src/doctor/doctor.ts";
 import { CAUSES, FAULTS } from "../../../src/worker/diagnosis/causes.ts";
 import { openPage, startBrowser } from "../../support/browser.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -8,6 +8,7 @@
 
 import postgres from "postgres";
 import { same } from "../../../adapters/conformance/assert.ts";
+import { cases } from "../../../adapters/conformance/cases.ts";
 import {
   applies,
   type ConformanceCase,
@@ -15,8 +16,7 @@ import {
   type EngineUnderTest,
   type Harness,
   runCase,
-} from "../../../adapters/conformance/case.ts";
-import { cases } from "../../../adapters/conformance/cases.ts";
+} from "../../../adapters/conformance/run_cases.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
 import { RabbitMqBroker } from "../../../adapters/rabbitmq/mod.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { applies } from "../../../adapters/conformance/case.ts";
 import { cases } from "../../../adapters/conformance/cases.ts";
+import { applies } from "../../../adapters/conformance/run_cases.ts";
 import {
   EXPECTED,
   memoryHarness,

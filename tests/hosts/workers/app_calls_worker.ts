@@ -2,7 +2,7 @@
 import { withEnv } from "cloudflare:workers";
 import { createJobs, queue } from "../../../runtimes/app/workers.ts";
 import { DurableObjectBroker, type ObjectNamespace } from "../../../runtimes/workers/mod.ts";
-import type { ObjectAnswer, ObjectCall } from "../../../runtimes/workers/objects/protocol.ts";
+import type { ObjectAnswer, ObjectCall } from "../../../runtimes/workers/objects/queue/protocol.ts";
 
 interface Env {
   readonly EDDY_QUEUE: ObjectNamespace;

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { CaseNeed } from "../../../adapters/conformance/case.ts";
+import type { CaseNeed } from "../../../adapters/conformance/run_cases.ts";
 import { NATS_LACKS } from "../../brokers/conformance/nats_engine.ts";
 
 export interface Cell {

@@ -9,7 +9,7 @@ import { Redis } from "@upstash/redis/cloudflare";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
-import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { DurableObjectBroker, type ObjectNamespace, queueObject } from "../../../runtimes/workers/mod.ts";
 import { natsEngine } from "../../brokers/conformance/nats_engine.ts";

@@ -2,7 +2,7 @@
 /** What the dashboard and the doctor say when jobs wait for connections. The tests mostly wait, so they overlap. */
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { CHECK_NAMES } from "../../../src/producer/doctor/doctor.ts";
+import { CHECK_NAMES } from "../../../src/doctor/doctor.ts";
 import { LATE_MS } from "../../../src/worker/history/activity.ts";
 import { until } from "../../support/until.ts";
 import { BROKERS, deploy, TOKEN } from "./drains_app.ts";

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import type { JobsOptions } from "../../../runtimes/app/options.ts";
+import type { JobsOptions } from "../../../runtimes/app/options/options.ts";
 import { SCRIPT } from "../../../src/http/dashboard/assets.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Workerd } from "../../support/workerd.ts";

@@ -2,7 +2,7 @@
 /** Runs the examples for Workers whose broker is a server. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import type { DoctorReport } from "../../../src/producer/doctor/doctor.ts";
+import type { DoctorReport } from "../../../src/doctor/doctor.ts";
 import { checksWith } from "../../core/producer/doctor/examine.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";

@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import type { JobsOptions } from "../../../runtimes/app/options.ts";
+import type { JobsOptions } from "../../../runtimes/app/options/options.ts";
 import type { HandlerOptions, QueueSizes } from "../../../src/mod.ts";
 import { Workerd } from "../../support/workerd.ts";
 import type { Calls } from "./free_plan_worker.ts";

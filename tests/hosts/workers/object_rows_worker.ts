@@ -2,7 +2,7 @@
 
 import { waitFor } from "../../../adapters/conformance/signal_steps.ts";
 import { idsOf, put, settle, take, takeOne } from "../../../adapters/conformance/steps.ts";
-import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import {
   DurableObjectBroker,

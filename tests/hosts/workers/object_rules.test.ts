@@ -2,10 +2,10 @@
 import { describe, expect, test } from "bun:test";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
-import { ObjectAlarm } from "../../../runtimes/workers/objects/alarm.ts";
-import { ObjectDrains } from "../../../runtimes/workers/objects/drains.ts";
-import { ObjectEvents } from "../../../runtimes/workers/objects/events.ts";
-import { gapAfter, goesOn, growingGaps } from "../../../runtimes/workers/objects/gaps.ts";
+import { ObjectDrains } from "../../../runtimes/workers/objects/queue/drain_timing.ts";
+import { ObjectAlarm } from "../../../runtimes/workers/objects/shared/alarm.ts";
+import { ObjectEvents } from "../../../runtimes/workers/objects/shared/events.ts";
+import { gapAfter, goesOn, growingGaps } from "../../../runtimes/workers/objects/shared/poll_gaps.ts";
 import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
 import { type DrainReport, defineWorker, Producer, queue } from "../../../src/mod.ts";
 import type { AlarmFault } from "../../explore/simulation/objects/plan.ts";

@@ -1,7 +1,7 @@
 /** Objects of several classes, and a Worker that watches their jobs. Each route is one scenario. */
 
 import { put, takeOne } from "../../../adapters/conformance/steps.ts";
-import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { workersPlatform } from "../../../runtimes/platform/workers.ts";
 import {
@@ -10,7 +10,7 @@ import {
   type ObjectNamespace,
   queueObject,
 } from "../../../runtimes/workers/mod.ts";
-import type { ObjectAnswer, ObjectCall } from "../../../runtimes/workers/objects/protocol.ts";
+import type { ObjectAnswer, ObjectCall } from "../../../runtimes/workers/objects/queue/protocol.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { defineWorker, Producer, queue } from "../../../src/mod.ts";
 

@@ -1,11 +1,11 @@
 /** Tests the outbox of an object over long times, with a simulated clock. */
 import { expect, test } from "bun:test";
-import type { OutboxBatch } from "../../../adapters/sqlite/outbox.ts";
+import type { OutboxBatch } from "../../../adapters/sqlite/enqueue/outbox.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
-import { DurableObjectBroker } from "../../../runtimes/workers/objects/broker.ts";
-import { OutboxRelay } from "../../../runtimes/workers/objects/outbox_relay.ts";
-import { replyTo } from "../../../runtimes/workers/objects/protocol.ts";
-import { ObjectQueues } from "../../../runtimes/workers/objects/queues.ts";
+import { OutboxRelay } from "../../../runtimes/workers/objects/queue/outbox_relay.ts";
+import { replyTo } from "../../../runtimes/workers/objects/queue/protocol.ts";
+import { DurableObjectBroker } from "../../../runtimes/workers/objects/queue/remote_broker.ts";
+import { ObjectQueues } from "../../../runtimes/workers/objects/queue/stored_queues.ts";
 import { defaultSettings } from "../../../src/define/queue.ts";
 import { Producer, queue } from "../../../src/mod.ts";
 import { objectStorage } from "./object_storage.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { OutboxBatch } from "../../../adapters/sqlite/outbox.ts";
+import type { OutboxBatch } from "../../../adapters/sqlite/enqueue/outbox.ts";
 import {
   DurableObjectBroker,
   type InvocationContext,
@@ -13,7 +13,7 @@ import {
   queueObject,
   workersPlatform,
 } from "../../../runtimes/workers/mod.ts";
-import type { FollowUpReceiver } from "../../../runtimes/workers/objects/protocol.ts";
+import type { FollowUpReceiver } from "../../../runtimes/workers/objects/queue/protocol.ts";
 import { defaultSettings } from "../../../src/define/queue.ts";
 import { defineWorker, drain, type LogSink, Producer, queue } from "../../../src/mod.ts";
 

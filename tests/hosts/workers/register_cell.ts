@@ -5,8 +5,8 @@
  */
 import { beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { applies } from "../../../adapters/conformance/case.ts";
 import { cases } from "../../../adapters/conformance/cases.ts";
+import { applies } from "../../../adapters/conformance/run_cases.ts";
 import { EXPECTED } from "../../brokers/conformance/harnesses.ts";
 import { SAMPLE_STRIDE, sampleOf } from "../../brokers/conformance/sample.ts";
 import { sized } from "../../support/sized.ts";

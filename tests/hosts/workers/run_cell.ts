@@ -1,11 +1,11 @@
+import { cases } from "../../../adapters/conformance/cases.ts";
 import {
   applies,
   checkDeclared,
   type EngineUnderTest,
   type Harness,
   runCase,
-} from "../../../adapters/conformance/case.ts";
-import { cases } from "../../../adapters/conformance/cases.ts";
+} from "../../../adapters/conformance/run_cases.ts";
 import { sampleOf } from "../../brokers/conformance/sample.ts";
 import type { CaseResult, Cell } from "./cells.ts";
 

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cp, symlink } from "node:fs/promises";
 import { $ } from "bun";
-import { agentsFile } from "../../../runtimes/cli/agents_file.ts";
+import { agentsFile } from "../../../runtimes/cli/init/agents_file.ts";
 import { VERSION } from "../../../runtimes/cli/version.ts";
 import { cleanEnv, ROOT } from "../../hosts/inside/process.ts";
 import { scratch } from "../../surfaces/cli/process.ts";

@@ -1,6 +1,6 @@
 /** Tests `enqueue` with JSON arrays, and with input that is nearly NDJSON. */
 import { expect, test } from "bun:test";
-import { openJsonInput } from "../../../runtimes/cli/json_input.ts";
+import { openJsonInput } from "../../../runtimes/cli/input/json_input.ts";
 import { Producer, queue } from "../../../src/mod.ts";
 import { ingestLines } from "../../../src/producer/ndjson.ts";
 import { memoryBroker, platform } from "../http/fixture.ts";

@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { mkdir, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { delimiter, dirname } from "node:path";
 import { $ } from "bun";
-import { agentsFile } from "../../../runtimes/cli/agents_file.ts";
+import { agentsFile } from "../../../runtimes/cli/init/agents_file.ts";
 import { ROOT } from "../../hosts/inside/process.ts";
 import { NODE } from "../../hosts/node/process.ts";
 import { eddy, scratch } from "./process.ts";

@@ -1,6 +1,6 @@
 /** Tests how a run's journal is drawn. */
 import { expect, test } from "bun:test";
-import { journalLines } from "../../../runtimes/cli/journal.ts";
+import { journalLines } from "../../../runtimes/cli/output/journal.ts";
 import { measuredDuration } from "../../../src/util/duration_text.ts";
 import type { CallDetails, RunDetails } from "../../../src/workflow/journal/details.ts";
 

@@ -4,7 +4,7 @@ import { MemoryBroker } from "../../../adapters/memory.ts";
 import { exitCode, readable } from "../../../runtimes/cli/commands/drain.ts";
 import { rowsOf } from "../../../runtimes/cli/commands/job.ts";
 import { notesOf } from "../../../runtimes/cli/commands/stats.ts";
-import { peekAt } from "../../../runtimes/cli/peeking.ts";
+import { peekAt } from "../../../runtimes/cli/output/peeking.ts";
 import type { AtQueue } from "../../../runtimes/cli/queue_command.ts";
 import { managedQueue } from "../../../runtimes/cli/store/broker_store.ts";
 import { bunPlatform } from "../../../runtimes/platform/bun.ts";

@@ -2,8 +2,8 @@
 import { describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { EventLog } from "../../../runtimes/cli/event_log.ts";
-import { printingLog } from "../../../runtimes/cli/log.ts";
+import { EventLog } from "../../../runtimes/cli/output/event_log.ts";
+import { printingLog } from "../../../runtimes/cli/output/log.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import {
   BrokerRefusedError,

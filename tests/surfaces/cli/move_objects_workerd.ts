@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { OutboxBatch } from "../../../adapters/sqlite/outbox.ts";
+import type { OutboxBatch } from "../../../adapters/sqlite/enqueue/outbox.ts";
 import { createDashboard, createJobs, createQueueObject } from "../../../runtimes/app/workers_mod.ts";
 import { workersPlatform } from "../../../runtimes/platform/workers.ts";
 import {
@@ -14,7 +14,7 @@ import {
   type ObjectNamespace,
   queueObject,
 } from "../../../runtimes/workers/mod.ts";
-import type { FollowUpReceiver, ObjectCall } from "../../../runtimes/workers/objects/protocol.ts";
+import type { FollowUpReceiver, ObjectCall } from "../../../runtimes/workers/objects/queue/protocol.ts";
 import { Producer } from "../../../src/mod.ts";
 import { every, Schedules } from "../../../src/schedules/mod.ts";
 import { reports, steps, worker } from "./move_objects_worker.ts";

@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
-import { printable, shownMoment } from "../../../runtimes/cli/printable.ts";
+import { printable, shownMoment } from "../../../runtimes/cli/output/printable.ts";
 import { Producer, queue } from "../../../src/mod.ts";
 import { scratch } from "./process.ts";
 import { eddy } from "./warm_process.ts";

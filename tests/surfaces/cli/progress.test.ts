@@ -3,8 +3,8 @@ import { expect, test } from "bun:test";
 import { join, resolve } from "node:path";
 import { ids, put, take } from "../../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import type { Io } from "../../../runtimes/cli/io.ts";
-import { bar, progressBar, showingProgress, steadyProgress } from "../../../runtimes/cli/progress.ts";
+import type { Io } from "../../../runtimes/cli/output/io.ts";
+import { bar, progressBar, showingProgress, steadyProgress } from "../../../runtimes/cli/output/progress.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { eddy, scratch, startOnTerminal } from "./process.ts";
 

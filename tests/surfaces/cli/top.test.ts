@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
 import { picture, type View } from "../../../runtimes/cli/top/picture.ts";
 import { RecentReadings } from "../../../runtimes/cli/top/recent.ts";
-import type { QueueReport } from "../../../src/http/queue_reports.ts";
+import type { QueueReport } from "../../../src/http/monitoring/queue_reports.ts";
 import type { QueueStats } from "../../../src/worker/events.ts";
 import { DENO } from "../../hosts/deno/process.ts";
 import { NODE } from "../../hosts/node/process.ts";

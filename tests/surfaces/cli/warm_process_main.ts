@@ -6,8 +6,8 @@
  */
 import { resolve } from "node:path";
 import process from "node:process";
-import { processIo } from "../../../runtimes/cli/io.ts";
 import { COMMANDS } from "../../../runtimes/cli/main.ts";
+import { processIo } from "../../../runtimes/cli/output/io.ts";
 import { runCommand } from "../../../runtimes/cli/run.ts";
 import { bunShell } from "../../../runtimes/cli/shells/bun.ts";
 

@@ -2,7 +2,7 @@
 /** How the pages show the last drain, a diagnosis and its end. `tests/hosts/diagnosis` has all causes. */
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
-import { CHECK_NAMES } from "../../../src/producer/doctor/doctor.ts";
+import { CHECK_NAMES } from "../../../src/doctor/doctor.ts";
 import { startGateway } from "../../../tools/gateway/gateway.ts";
 import { accessibilityFaults, openPage, startBrowser } from "../../support/browser.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -6,7 +6,7 @@
  */
 import type { Finding, ScratchName } from "../../../../src/diagnostics.ts";
 import type { ObjectNamespace } from "../../../workers/types.ts";
-import type { Settings } from "../../options.ts";
+import type { Settings } from "../../options/options.ts";
 import { drainsOf } from "../host.ts";
 
 /** Release 0.7.0 neither sends nor reads this. */

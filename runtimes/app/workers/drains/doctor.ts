@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { OBJECT_BROKER } from "../../../../adapters/sqlite/durable_object_driver.ts";
+import { OBJECT_BROKER } from "../../../../adapters/sqlite/connection/durable_object_driver.ts";
 import type { Broker } from "../../../../src/broker.ts";
 import { defaultSettings, queue } from "../../../../src/define/queue.ts";
 import { resolveWorker } from "../../../../src/define/worker.ts";
@@ -16,16 +16,16 @@ import {
   skipped,
   warning,
 } from "../../../../src/diagnostics.ts";
+import { failedFinding } from "../../../../src/doctor/failure.ts";
+import { cleanUp } from "../../../../src/doctor/run_check.ts";
+import { SCRATCH_SETTINGS } from "../../../../src/doctor/scratch.ts";
 import type { Platform } from "../../../../src/platform.ts";
-import { failedFinding } from "../../../../src/producer/doctor/failure.ts";
-import { cleanUp } from "../../../../src/producer/doctor/run_check.ts";
-import { SCRATCH_SETTINGS } from "../../../../src/producer/doctor/scratch.ts";
 import { Producer } from "../../../../src/producer/producer.ts";
 import { workersLimits } from "../../../platform/workers/limits.ts";
 import { requestMeter } from "../../../platform/workers/request_meter.ts";
 import { BrokerDrains, type BrokerDrainsOptions } from "../../../workers/objects/broker_drains.ts";
 import type { ObjectContext } from "../../../workers/types.ts";
-import type { Settings } from "../../options.ts";
+import type { Settings } from "../../options/options.ts";
 import { drainsOf, env } from "../host.ts";
 import { BINDING_FIX, stubOf } from "./binding.ts";
 import type { RoleDrains } from "./role_drains.ts";

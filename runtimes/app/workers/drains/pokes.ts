@@ -4,7 +4,7 @@
  * @module
  */
 import { envContext } from "../../../platform/workers/env_context.ts";
-import { type ObjectEvents, objectContext } from "../../../workers/objects/events.ts";
+import { type ObjectEvents, objectContext } from "../../../workers/objects/shared/events.ts";
 import type { WorkersHost } from "../host.ts";
 import { BINDING_FIX, type Poke, stubOf } from "./binding.ts";
 import { objectName, type Role } from "./roles.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 import { hostedDrain } from "../../../../src/worker/drain/drain.ts";
-import { brokerWarnings } from "../../broker_warnings.ts";
 import type { NewWork } from "../../host.ts";
-import { COMMIT_MS } from "../../waker.ts";
+import { COMMIT_MS } from "../../waking/waker.ts";
+import { brokerWarnings } from "../../warnings/broker.ts";
 import { drainsOf, type WorkersHost } from "../host.ts";
 import { GAP_MS, Pokes } from "./pokes.ts";
 import { firstRole, firstRoles, queuesOf, withSlotsOf } from "./roles.ts";

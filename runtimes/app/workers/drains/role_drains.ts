@@ -9,7 +9,7 @@
 import type { WorkerDefinition } from "../../../../src/define/worker.ts";
 import { Invocations } from "../../../workers/invocations.ts";
 import { BrokerDrains, type BrokerDrainsOptions } from "../../../workers/objects/broker_drains.ts";
-import { objectContext } from "../../../workers/objects/events.ts";
+import { objectContext } from "../../../workers/objects/shared/events.ts";
 import type { ObjectContext } from "../../../workers/types.ts";
 import type { WorkersHost } from "../host.ts";
 import type { Poke } from "./binding.ts";

@@ -7,7 +7,7 @@
  * @module
  */
 import type { WorkerDefinition } from "../../../../src/define/worker.ts";
-import type { Settings } from "../../options.ts";
+import type { Settings } from "../../options/options.ts";
 
 type Layout = Pick<Settings, "objects" | "locationHint" | "partition">;
 

@@ -7,6 +7,6 @@ import { NatsBroker as Adapter } from "../../../../adapters/nats/websocket_broke
 import { withRehearsal } from "./imported_adapters.ts";
 import { openRehearsedNats } from "./nats_replies.ts";
 
-export { NatsConnectError } from "../../../../adapters/nats/dial_failure.ts";
+export { NatsConnectError } from "../../../../adapters/nats/connection/dial_failure.ts";
 
 export const NatsBroker: typeof Adapter = withRehearsal(Adapter, openRehearsedNats);

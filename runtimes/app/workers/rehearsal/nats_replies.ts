@@ -5,11 +5,11 @@
  */
 import type { Msg, MsgHdrs, NatsConnection, PublishOptions, SubscriptionOptions } from "nats.ws";
 import { STAND_INS, type WithStandIns } from "../../../../adapters/kit/stand_ins.ts";
-import { NO_MESSAGE_FOUND, STREAM_NOT_FOUND } from "../../../../adapters/nats/api.ts";
-import { consumerConfig, deadStream, jobsStream } from "../../../../adapters/nats/config.ts";
-import { nats } from "../../../../adapters/nats/library.ts";
-import { queueNamesOf } from "../../../../adapters/nats/names.ts";
+import { NO_MESSAGE_FOUND, STREAM_NOT_FOUND } from "../../../../adapters/nats/connection/jetstream_api.ts";
+import { nats } from "../../../../adapters/nats/connection/library.ts";
 import type { NatsBrokerOptions, NatsStandIns } from "../../../../adapters/nats/options.ts";
+import { consumerConfig, deadStream, jobsStream } from "../../../../adapters/nats/streams/config.ts";
+import { queueNamesOf } from "../../../../adapters/nats/streams/names.ts";
 import { NatsBroker } from "../../../../adapters/nats/websocket_broker.ts";
 import type { OpenRehearsed, Stage } from "./stage.ts";
 

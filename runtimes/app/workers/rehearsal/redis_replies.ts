@@ -4,7 +4,7 @@
  * @module
  */
 import { STAND_INS, type WithStandIns } from "../../../../adapters/kit/stand_ins.ts";
-import type { RedisStandIns } from "../../../../adapters/redis/http_broker.ts";
+import type { RedisStandIns } from "../../../../adapters/redis/http/broker.ts";
 import { ENQUEUE, EXCHANGE, OPEN, SURVEY } from "../../../../adapters/redis/scripts/mod.ts";
 import type { Stage } from "./stage.ts";
 

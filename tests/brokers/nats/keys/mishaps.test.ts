@@ -1,7 +1,7 @@
 /** Keys and `unique` after a freeze at the worst moment, a failed read, a purge and a full stream. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { ACK, ids, ofKey, put, settle, take } from "../../../../adapters/conformance/steps.ts";
-import { toToken } from "../../../../adapters/nats/names.ts";
+import { toToken } from "../../../../adapters/nats/streams/names.ts";
 import { queue } from "../../../../runtimes/app/mod.ts";
 import type { BrokerQueue } from "../../../../src/broker.ts";
 import { eventually } from "../../../support/eventually.ts";

@@ -1,6 +1,6 @@
 /** Tests groups as users meet them: through producers, handlers and drains. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "bun:test";
-import type { EngineUnderTest, Harness } from "../../../../adapters/conformance/case.ts";
+import type { EngineUnderTest, Harness } from "../../../../adapters/conformance/run_cases.ts";
 import { bunPlatform } from "../../../../runtimes/platform/bun.ts";
 import {
   type Broker,

@@ -5,8 +5,8 @@ import { MemoryBroker } from "../../../../adapters/memory.ts";
 import { createJobs, queue } from "../../../../runtimes/app/mod.ts";
 import type { Broker, BrokerQueue, NewJob } from "../../../../src/broker.ts";
 import { scratchName } from "../../../../src/diagnostics.ts";
+import { CHECK_NAMES, type DoctorOptions, doctor } from "../../../../src/doctor/doctor.ts";
 import { BrokerError, BrokerRefusedError } from "../../../../src/errors.ts";
-import { CHECK_NAMES, type DoctorOptions, doctor } from "../../../../src/producer/doctor/doctor.ts";
 import {
   ALL_CHECKS,
   checksWith,

@@ -4,7 +4,7 @@ import { put, take } from "../../../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../../../runtimes/bun/mod.ts";
 import type { Broker, BrokerQueue } from "../../../../src/broker.ts";
 import { type Finding, scratchName } from "../../../../src/diagnostics.ts";
-import { CHECK_NAMES, type DoctorOptions, doctor } from "../../../../src/producer/doctor/doctor.ts";
+import { CHECK_NAMES, type DoctorOptions, doctor } from "../../../../src/doctor/doctor.ts";
 import { sized } from "../../../support/sized.ts";
 import { eddy } from "../../../surfaces/cli/process.ts";
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { commandsOf } from "../../../../bench/support/redis_cost.ts";
-import { CHECK_NAMES } from "../../../../src/producer/doctor/doctor.ts";
+import { CHECK_NAMES } from "../../../../src/doctor/doctor.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../../support/gateway.ts";
 import { expectHealthy } from "./deployed.ts";
 import {

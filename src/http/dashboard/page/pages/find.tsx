@@ -13,8 +13,8 @@ import { call, type Queue, queuePath, usePolled } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { linkTo, queryOf } from "../route.ts";
 import { linkToRuns, RUNS_PER_PAGE, readRuns, runsPath } from "../run_list.ts";
-import { JobLine, STATE_NAMES } from "./jobs.tsx";
-import { RunList } from "./runs.tsx";
+import { JobLine, STATE_NAMES } from "./job_list.tsx";
+import { RunList } from "./run_list.tsx";
 
 /** So many of each group are shown. A link leads to the others. */
 const SHOWN = 5;

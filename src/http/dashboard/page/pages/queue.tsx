@@ -30,7 +30,7 @@ import { NoHistory } from "../parts/no_history.tsx";
 import { Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
-import { canRedrive, JobList, LastFailures, STATE_NAMES } from "./jobs.tsx";
+import { canRedrive, JobList, LastFailures, STATE_NAMES } from "./job_list.tsx";
 import { ScheduleTable } from "./schedules.tsx";
 
 const STATES = Object.entries(STATE_NAMES) as [JobState, string][];

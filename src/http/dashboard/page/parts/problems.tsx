@@ -7,7 +7,7 @@ import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Problem, ProblemKind, Remedy } from "../../../../producer/problems.ts";
 import { ADD_CRON, NO_DRAIN_YET } from "../../../../worker/drain/report_words.ts";
-import type { QueueProblems } from "../../../problems.ts";
+import type { QueueProblems } from "../../../routes/problems.ts";
 import { type ApiError, call, queuePath, usePolled } from "../api.ts";
 import { type BoardQueue, concernsOf, total } from "../board.ts";
 import { capital, clock, count, counted, firstLine, fromNow, searchOf, withoutName } from "../format.ts";

@@ -1,0 +1,126 @@
+/**
+ * The doctor's checks of a NATS account and its streams, and the deletion of its scratch queue.
+ *
+ * @module
+ */
+import type { StreamInfo } from "nats.ws";
+import {
+  BrokerRefusedError,
+  type Diagnostics,
+  type Finding,
+  failed,
+  ok,
+  skipped,
+  warning,
+} from "../../kit/core.ts";
+import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, unless } from "../connection/jetstream_api.ts";
+import type { NatsLink } from "../connection/link.ts";
+import { type NatsSession, SAFE_CLUSTER_VERSION } from "../connection/session.ts";
+import { isNearlyFull, NEARLY_FULL } from "../full/headroom.ts";
+import type { ResolvedNatsOptions } from "../options.ts";
+import { type Account, readAccount } from "../streams/account.ts";
+import { SAFE_MAX_BYTES_VERSION } from "../streams/create_stream.ts";
+import { queueNamesOf } from "../streams/names.ts";
+
+/** The errors for too many consumers, too many streams, and too little memory or storage. */
+const NO_ROOM = [10026, 10027, 10028, 10047];
+
+/**
+ * Returns the doctor's access to a NATS account.
+ *
+ * @param forget ends what the connection keeps for a queue.
+ */
+export function natsDiagnostics(
+  link: NatsLink,
+  options: ResolvedNatsOptions,
+  timeoutMs: number,
+  forget: (queue: string) => Promise<void>,
+): Diagnostics {
+  return {
+    isOverLimit: (error) => error instanceof JetStreamError && NO_ROOM.includes(error.errCode),
+    async inspect() {
+      const session = await link.session("connect", timeoutMs);
+      const api = new JetStreamApi(session, "read the settings", timeoutMs);
+      const ofAccount = await ifPermitted(["stream-limit"], async () => [
+        checkStreamLimit(await readAccount(api, options)),
+      ]);
+      const ofStreams = await ifPermitted(["durability", "capacity"], async () => {
+        const streams = await ownStreams(api, options.prefix);
+        return [checkDurability(session, streams), checkCapacity(streams)];
+      });
+      return [...ofAccount, ...ofStreams];
+    },
+    async deleteScratch(name) {
+      await forget(name);
+      const verb = "delete the queue";
+      const api = new JetStreamApi(await link.session(verb, timeoutMs), verb, timeoutMs);
+      const { jobs, dead, state } = queueNamesOf(options.prefix, name);
+      // A queue is listed by its jobs' stream. That goes last, so a later run finds a half-deleted queue.
+      for (const stream of [state, dead, jobs])
+        await unless(STREAM_NOT_FOUND, api.ask(`STREAM.DELETE.${stream}`));
+    },
+  };
+}
+
+async function ifPermitted(checks: readonly string[], run: () => Promise<Finding[]>): Promise<Finding[]> {
+  try {
+    return await run();
+  } catch (error) {
+    if (!(error instanceof BrokerRefusedError)) throw error;
+    return checks.map((check) => skipped(check, error.message));
+  }
+}
+
+async function ownStreams(api: JetStreamApi, prefix: string): Promise<StreamInfo[]> {
+  const { jobs, dead, state } = queueNamesOf(prefix, "");
+  const names = (await api.streamNames()).filter((name) =>
+    [jobs, dead, state].some((start) => name.startsWith(start)),
+  );
+  const streams = await Promise.all(names.map((name) => unless(STREAM_NOT_FOUND, api.streamInfo(name))));
+  return streams.filter((stream) => stream !== undefined);
+}
+
+function checkStreamLimit({ streams, maxStreams }: Account): Finding {
+  if (!Number.isFinite(maxStreams)) return ok("stream-limit", "The account may have any number of streams");
+  const needs = "Each queue needs two, and a third for steps, results or schedules";
+  const message = `The account has ${streams} of ${maxStreams} streams. ${needs}`;
+  if (streams + 2 <= maxStreams) return ok("stream-limit", message);
+  return warning(
+    "stream-limit",
+    message,
+    "Raise max_streams or your plan, or delete streams that no app uses",
+  );
+}
+
+function checkDurability(session: NatsSession, streams: readonly StreamInfo[]): Finding {
+  const check = "durability";
+  const update = (version: string): string => `Update nats-server to ${version} or later`;
+  if (session.isUnsafeCluster)
+    return failed(check, "This cluster can lose jobs after a node was down", update(SAFE_CLUSTER_VERSION));
+  const sized = namesWhere(streams, ({ config }) => config.max_bytes > 0);
+  if (sized !== "" && session.isOlderThan(SAFE_MAX_BYTES_VERSION))
+    return failed(
+      check,
+      `This server drops jobs at the max_bytes of ${sized}`,
+      update(SAFE_MAX_BYTES_VERSION),
+    );
+  const inMemory = namesWhere(streams, ({ config }) => config.storage === "memory");
+  if (inMemory !== "")
+    return warning(check, `A restart empties ${inMemory}`, 'Create the streams again with storage "file"');
+  const single = namesWhere(streams, ({ config }) => session.isClustered && config.num_replicas === 1);
+  if (single !== "")
+    return warning(check, `Only one node stores ${single}`, "Run `nats stream edit STREAM --replicas 3`");
+  const unchecked = "Not checked: without `sync_interval: always`, a power failure can lose recent jobs";
+  return ok(check, `Eddy's streams are stored on disk. ${unchecked}`);
+}
+
+function checkCapacity(streams: readonly StreamInfo[]): Finding {
+  const full = namesWhere(streams, isNearlyFull);
+  if (full === "") return ok("capacity", "No stream of Eddy is near its size limit");
+  const fix = "Run or clear the jobs, or raise the limit: `nats stream edit STREAM --max-bytes BYTES`";
+  return warning("capacity", `At least ${100 * NEARLY_FULL}% full: ${full}`, fix);
+}
+
+function namesWhere(streams: readonly StreamInfo[], matches: (stream: StreamInfo) => boolean): string {
+  return streams.flatMap((stream) => (matches(stream) ? [stream.config.name] : [])).join(", ");
+}

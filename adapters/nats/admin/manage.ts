@@ -1,0 +1,453 @@
+/**
+ * The commands of operators: sizes, peek, clear, redrive, pause and resume.
+ *
+ * @module
+ */
+
+import type { ConsumerInfo } from "nats.ws";
+import type { ClearedState, JobState, PeekedJob, PeekOptions, QueueOverview } from "../../../src/broker.ts";
+import { searchFor } from "../../kit/core.ts";
+import { overdueOf } from "../../kit/overdue.ts";
+import { allEnded } from "../connection/batched_requests.ts";
+import { JetStreamApi, type StoredMessage } from "../connection/jetstream_api.ts";
+import type { NatsSession } from "../connection/session.ts";
+import { sleepFor } from "../connection/sleep.ts";
+import { parseLater } from "../delayed/subjects.ts";
+import type { Consumer } from "../delivery/consumers.ts";
+import { pull } from "../delivery/pull.ts";
+import { countLines } from "../keys/line.ts";
+import { readLine } from "../keys/read_line.ts";
+import { countStopping } from "../keys/stopping.ts";
+import { type Envelope, HEADER, readEnvelope, toNats } from "../messages/envelope.ts";
+import { identifyStored } from "../messages/identity.ts";
+import type { PulledJob } from "../messages/pulled_job.ts";
+import { hasTurn, readyCopy } from "../messages/ready_copy.ts";
+import { isPaused, type NatsQueueState } from "../queue_state.ts";
+import { countDue, FEW_SUBJECTS, listContents } from "../streams/contents.ts";
+import { lineTail, PAUSED_TAIL } from "../streams/names.ts";
+import { publish, tryPublish } from "../streams/publish.ts";
+import { needsGuards } from "../streams/skipped_jobs.ts";
+import { walk } from "../streams/walk.ts";
+import { clearJobs } from "../tracking/clearing.ts";
+import { type JobRecord, jobRecordKey } from "../tracking/record.ts";
+import type { Tracking } from "../tracking/tracking.ts";
+import { peeked, withRecord } from "./peek.ts";
+
+/** The number of messages that are requested or removed at a time. */
+const AT_ONCE = 256;
+/** The pause before a second pull for messages that the consumer has not seen yet, in milliseconds. */
+const SECOND_PULL_MS = 20;
+
+/** The state of a queue at one moment. */
+interface Standing {
+  readonly session: NatsSession;
+  readonly api: JetStreamApi;
+  readonly infos: ReadonlyMap<Consumer, ConsumerInfo>;
+  /** The number of messages of each subject. */
+  readonly subjects: ReadonlyMap<string, number>;
+  /** The subjects of delayed jobs, earliest first. For sizes, only the first ones are listed. */
+  readonly later: readonly string[];
+  /** The numbers of delayed jobs that are due, and that are not. */
+  readonly due: number;
+  readonly delayed: number;
+  /** The number of jobs that wait for their key's turn. */
+  readonly waiting: number;
+}
+
+interface NextJob {
+  readonly oldestAt?: number;
+  readonly dueAt?: number | undefined;
+}
+
+/** True for the jobs that a peek returns. */
+type Matches = (job: PeekedJob) => boolean;
+
+export class Admin {
+  readonly #queue: NatsQueueState;
+  readonly #tracking: Tracking;
+
+  constructor(tracking: Tracking) {
+    this.#tracking = tracking;
+    this.#queue = tracking.queue;
+  }
+
+  /** Returns the sizes, and the times that show if anything drains the queue's jobs. */
+  async overview(timeoutMs: number): Promise<QueueOverview> {
+    const { names, consumers, clock, store } = this.#queue;
+    const api = await this.#queue.api("sizes", timeoutMs);
+    const [standing, dead, paused] = await Promise.all([
+      this.#look("sizes", timeoutMs, FEW_SUBJECTS),
+      api.streamInfo(names.dead),
+      isPaused(api, names),
+    ]);
+    const { infos, subjects, due, delayed, waiting } = standing;
+    let ready = due + waiting;
+    let held = 0;
+    for (const consumer of consumers.all) {
+      const info = infos.get(consumer);
+      ready += info?.num_pending ?? subjects.get(consumer.subject) ?? 0;
+      // A killed server may go on waiting for the acks of messages that are gone.
+      const most = consumer.kind === "source" ? Infinity : (subjects.get(consumer.subject) ?? 0);
+      held += Math.min(info?.num_ack_pending ?? 0, most);
+    }
+    const [{ oldestAt, dueAt }, stopping, stale] = await Promise.all([
+      this.#nextJob(standing),
+      held > 0 && store.exists ? countStopping(this.#queue, api, "held") : 0,
+      ready > 0 && store.exists && needsGuards(api) ? countStopping(this.#queue, api, "ready") : 0,
+    ]);
+    const sizes = {
+      ready: Math.max(0, ready - stale),
+      delayed,
+      held: Math.max(0, held - stopping),
+      dead: dead.state.messages,
+      paused,
+      ...(oldestAt !== undefined && { oldestAt }),
+      ...(waiting > 0 && { waiting }),
+    };
+    // The library declares a number, but the server sends a text. It forgets the time when it restarts.
+    const lastActive = (what: "delivered" | "ack_floor"): number =>
+      Math.max(0, ...[...infos.values()].map((info) => Date.parse(String(info[what].last_active)) || 0));
+    const overdue = overdueOf(clock.earliest(this.#queue.now()), dueAt);
+    const [lastClaimAt, lastEndAt] = [lastActive("delivered"), lastActive("ack_floor")];
+    return { sizes, history: [], lastClaimAt, lastEndAt, ...overdue };
+  }
+
+  /**
+   * Returns when the next job was enqueued, and when it came due if it was delayed. Jobs of a source do not
+   * count, because a worker may not be allowed to read the source's stream.
+   */
+  async #nextJob({ api, infos, subjects, later, due, waiting }: Standing): Promise<NextJob> {
+    const { names, consumers } = this.#queue;
+    const next = consumers.all.find(
+      (one) => one.kind !== "source" && (infos.get(one)?.num_pending ?? subjects.get(one.subject) ?? 0) > 0,
+    );
+    const [job] =
+      next === undefined
+        ? await (due === 0 && waiting > 0
+            ? readLine(names, api)
+            : api.newest(names.jobs, later.slice(0, Math.min(due, 1))))
+        : await api.get(next.stream, [{ seq: firstNew(infos.get(next)), next_by_subj: next.subject }]);
+    if (job === undefined) return {};
+    return {
+      oldestAt: readEnvelope(job.headers).enqueuedAt ?? job.storedAt,
+      dueAt: parseLater(job.subject)?.dueAt,
+    };
+  }
+
+  async peek(
+    state: JobState,
+    limit: number,
+    { search = "", newestFirst = false, isKey }: PeekOptions,
+    timeoutMs: number,
+  ): Promise<PeekedJob[]> {
+    if (!(limit >= 1)) return [];
+    const most = Math.floor(limit);
+    const matches = searchFor(search);
+    if (state === "done")
+      return this.#tracking.results.peek(await this.#queue.api("peek", timeoutMs), most, matches);
+    if (state === "dead") return this.#peekDead(most, matches, newestFirst, timeoutMs);
+    const standing = await this.#look("peek", timeoutMs);
+    if (state === "delayed") {
+      return this.#peekLater(standing, standing.later.slice(standing.due), "delayed", most, matches);
+    }
+    const found: PeekedJob[] = [];
+    for (const level of [0, 1, 2] as const) {
+      for (const consumer of this.#queue.consumers.ofLevel(level)) {
+        if (found.length < most)
+          found.push(...(await this.#peekConsumer(standing, consumer, state, most - found.length, matches)));
+      }
+      if (state === "held" || found.length >= most) continue;
+      const due = standing.later.slice(0, standing.due).filter((one) => parseLater(one)?.level === level);
+      found.push(...(await this.#peekLater(standing, due, "ready", most - found.length, matches)));
+    }
+    if (state === "held" || standing.waiting === 0 || found.length >= most) return found;
+    const { jobs, subject } = this.#queue.names;
+    for await (const page of walk(standing.api, jobs, subject + lineTail(isKey ? search : undefined)))
+      if (found.push(...(await this.#shown(standing.api, page, state, matches, most - found.length))) >= most)
+        break;
+    return found;
+  }
+
+  async clear(states: readonly ClearedState[], timeoutMs: number): Promise<number> {
+    const api = await this.#queue.api("clear", timeoutMs);
+    const removed = await clearJobs(api, this.#tracking, states, () =>
+      this.#clearMessages(states, timeoutMs),
+    );
+    return removed + (states.includes("done") ? await this.#tracking.results.clear(api) : 0);
+  }
+
+  async #clearMessages(states: readonly ClearedState[], timeoutMs: number): Promise<number> {
+    const { names, consumers, delayed: index } = this.#queue;
+    const standing = await this.#look("clear", timeoutMs);
+    const { api, later, due } = standing;
+    let removed = 0;
+    if (states.includes("ready")) {
+      if (standing.waiting > 0) removed += await api.purge(names.jobs, names.subject + lineTail());
+      for (const consumer of consumers.all)
+        removed += await this.#clearConsumer(standing, consumer, timeoutMs);
+    }
+    const gone = [
+      ...(states.includes("ready") ? later.slice(0, due) : []),
+      ...(states.includes("delayed") ? later.slice(due) : []),
+    ];
+    for (let at = 0; at < gone.length; at += AT_ONCE) {
+      const some = gone.slice(at, at + AT_ONCE);
+      const purged = await Promise.all(some.map((subject) => api.purge(names.jobs, subject)));
+      for (const count of purged) removed += count;
+      for (const subject of some) index.remove(subject);
+    }
+    if (states.includes("dead")) removed += await api.purge(names.dead, names.deadSubject);
+    return removed;
+  }
+
+  async redrive(
+    options: { readonly ids?: readonly string[]; readonly limit: number },
+    timeoutMs: number,
+  ): Promise<number> {
+    const queue = this.#queue;
+    const { names } = queue;
+    const wanted = options.ids && new Set(options.ids);
+    if (!(options.limit >= 1) || wanted?.size === 0) return 0;
+    const session = await queue.link.session("redrive", timeoutMs);
+    const api = new JetStreamApi(session, "redrive", timeoutMs);
+    let moved = 0;
+    for await (const page of deadLetters(api, names.dead)) {
+      const chosen = page
+        .filter((one) => wanted === undefined || wanted.has(idOf(one, readEnvelope(one.headers))))
+        .slice(0, Math.floor(options.limit) - moved);
+      const woken = await allEnded(this.#tracking.records.wake(api, chosen.filter(hasTurn)));
+      moved += woken.filter(Boolean).length;
+      const plain = chosen.filter((one) => !hasTurn(one));
+      const messages = plain.map((one) => readyCopy(names, one));
+      const { acks, failure } = await tryPublish(session, "redrive", timeoutMs, messages);
+      for (const { subject } of messages.filter((_, at) => acks[at])) queue.stored(subject);
+      // Other clients may requeue the same dead letter, with the same copy. The one that removes it counts
+      // it.
+      moved += await api.remove(
+        names.dead,
+        plain.filter((_, at) => acks[at]).map((one) => one.sequence),
+      );
+      if (failure !== undefined) throw failure;
+      if (moved >= Math.floor(options.limit)) break;
+    }
+    return moved;
+  }
+
+  async setPaused(paused: boolean, timeoutMs: number): Promise<void> {
+    const queue = this.#queue;
+    const verb = paused ? "pause" : "resume";
+    const session = await queue.link.session(verb, timeoutMs);
+    await publish(session, verb, timeoutMs, [
+      {
+        stream: queue.names.jobs,
+        subject: queue.names.subject + PAUSED_TAIL,
+        payload: paused ? "1" : "0",
+        headers: toNats([[HEADER.rollup, "sub"]]),
+      },
+    ]);
+  }
+
+  async #look(verb: string, timeoutMs: number, most = Infinity): Promise<Standing> {
+    const queue = this.#queue;
+    const { names, consumers } = queue;
+    const api = await queue.api(verb, timeoutMs);
+    const { session } = api;
+    const [contents, listed] = await Promise.all([listContents(queue, api, most), api.consumers(names.jobs)]);
+    const { counts: subjects, later, unlisted } = contents;
+    const infos = new Map<Consumer, ConsumerInfo>();
+    const asking = consumers.all.map(async (consumer) => {
+      const { kind, stream, name, subject } = consumer;
+      let info = kind === "source" ? undefined : listed.find((one) => one.name === name);
+      // The list leaves out a consumer that has no leader.
+      if (kind === "source" || (session.isClustered && subjects.has(subject)))
+        info ??= await api.consumerInfo(stream, name);
+      if (info !== undefined) infos.set(consumer, info);
+    });
+    await Promise.all([...asking, later.length > 0 && queue.readClock(session, verb, timeoutMs)]);
+    const [due, lines] = await Promise.all([
+      countDue(names, api, contents, queue.clock.earliest(queue.now())),
+      countLines(queue, api, contents),
+    ]);
+    const delayed = Math.max(0, later.length + unlisted - lines.unlisted - due);
+    return {
+      session,
+      api,
+      infos,
+      subjects,
+      later: later.map((one) => one.subject),
+      due,
+      delayed,
+      waiting: lines.waiting,
+    };
+  }
+
+  /** Returns a consumer's messages, oldest first: those it has delivered (`held`) or not (`ready`). */
+  async #peekConsumer(
+    { api, infos, subjects }: Standing,
+    consumer: Consumer,
+    state: "ready" | "held",
+    limit: number,
+    matches: Matches,
+  ): Promise<PeekedJob[]> {
+    const info = infos.get(consumer);
+    const filter = consumer.kind === "source" ? (info?.config.filter_subject ?? ">") : consumer.subject;
+    const border = info?.delivered.stream_seq ?? 0;
+    // Everything up to the floor is settled, though a crashed server may still have the messages.
+    const from = state === "ready" ? firstNew(info) : (info?.ack_floor.stream_seq ?? 0) + 1;
+    const to = state === "ready" ? Infinity : border;
+    const found: PeekedJob[] = [];
+    if (from > to || (consumer.kind !== "source" && !subjects.has(filter))) return found;
+    for await (const page of walk(api, consumer.stream, filter || ">", from)) {
+      const inRange = page.filter(({ sequence }) => sequence <= to);
+      const showing = inRange.map(async (one) => {
+        const mine = state === "held" ? this.#queue.leases.held(consumer, one.sequence) : undefined;
+        const jobs = await this.#shown(api, [one], state, matches, 1);
+        return jobs.map((job) => ({ ...job, attempts: mine?.delivery.attempt ?? job.attempts }));
+      });
+      if (found.push(...(await Promise.all(showing)).flat()) >= limit || inRange.length < page.length) break;
+    }
+    return found.slice(0, limit);
+  }
+
+  async #peekLater(
+    { api }: Standing,
+    subjects: readonly string[],
+    state: "ready" | "delayed",
+    limit: number,
+    matches: Matches,
+  ): Promise<PeekedJob[]> {
+    const found: PeekedJob[] = [];
+    let read = 0;
+    // More than the first ones are needed only if some do not match.
+    for (let count = limit; found.length < limit && read < subjects.length; count = AT_ONCE) {
+      const stored = await api.newest(this.#queue.names.jobs, subjects.slice(read, read + count));
+      read += count;
+      found.push(
+        ...(await this.#shown(
+          api,
+          stored.filter((one) => one !== undefined),
+          state,
+          matches,
+          limit,
+        )),
+      );
+    }
+    return found.slice(0, limit);
+  }
+
+  async #peekDead(
+    limit: number,
+    matches: Matches,
+    newestFirst: boolean,
+    timeoutMs: number,
+  ): Promise<PeekedJob[]> {
+    const session = await this.#queue.link.session("peek", timeoutMs);
+    const api = new JetStreamApi(session, "peek", timeoutMs);
+    const found: PeekedJob[] = [];
+    for await (const page of deadLetters(api, this.#queue.names.dead, newestFirst)) {
+      found.push(...(await this.#shown(api, page, "dead", matches, limit)));
+      if (found.length >= limit) break;
+    }
+    return found.slice(0, limit);
+  }
+
+  /** Returns the first jobs that match, with their saved work. */
+  async #shown(
+    api: JetStreamApi,
+    messages: readonly StoredMessage[],
+    state: JobState,
+    matches: Matches,
+    limit: number,
+  ): Promise<PeekedJob[]> {
+    const { store, names } = this.#queue;
+    const jobs = messages.map((stored) => ({ stored, job: peeked(this.#queue, stored, state) }));
+    const showing = jobs
+      .filter(({ job }) => matches(job))
+      .slice(0, limit)
+      .map(async ({ stored, job }) => {
+        if (state !== "held" && !hasTurn(stored)) return job;
+        const key = jobRecordKey(identifyStored(names, stored));
+        const record = (await store.ifPermitted(api, () => store.read<JobRecord>(api, key)))?.value;
+        return record?.key !== undefined && record.state === "cancelled" ? [] : withRecord(job, record);
+      });
+    return (await Promise.all(showing)).flat();
+  }
+
+  /**
+   * Removes the jobs of a consumer that no worker holds. If some are held, the stream cannot tell them apart,
+   * but the consumer can: what it delivers for the first time is acked.
+   */
+  async #clearConsumer(standing: Standing, consumer: Consumer, timeoutMs: number): Promise<number> {
+    const { api, infos, session } = standing;
+    const info = infos.get(consumer);
+    const held = info?.num_ack_pending ?? 0;
+    // The consumer sees a message a little later than its stream.
+    const pending = Math.max(info?.num_pending ?? 0, (standing.subjects.get(consumer.subject) ?? 0) - held);
+    if (pending === 0) return 0;
+    if (consumer.kind !== "source" && held === 0) {
+      return api.purge(consumer.stream, consumer.subject);
+    }
+    let removed = 0;
+    for (let mayBeLate = true; removed < pending; ) {
+      const batch = Math.min(AT_ONCE, pending - removed, this.#queue.limits.maxBatch);
+      const got = await this.#ackNew(session, consumer, batch, timeoutMs);
+      removed += got;
+      if (got === batch) continue;
+      if (!mayBeLate) break;
+      mayBeLate = false;
+      await sleepFor(SECOND_PULL_MS);
+    }
+    return removed;
+  }
+
+  /**
+   * Pulls up to `batch` messages and acks those that no worker received before. The others come again after
+   * their lease.
+   */
+  async #ackNew(session: NatsSession, consumer: Consumer, batch: number, timeoutMs: number): Promise<number> {
+    const queue = this.#queue;
+    const messages: PulledJob[] = [];
+    const owner = {
+      failAt: queue.now() + timeoutMs,
+      took: (message: PulledJob) => void messages.push(message),
+      hasNews: () => false,
+    };
+    await pull(queue, owner, { session, consumer, batch, waitMs: 0 });
+    const fresh = messages.filter(({ info }) => info.delivered === 1);
+    await session.call(
+      "clear",
+      timeoutMs,
+      fresh.map(({ reply }) => ({ subject: reply, payload: "+ACK" })),
+    );
+    return fresh.length;
+  }
+}
+
+/** Returns the sequence after all messages that a consumer has delivered. */
+function firstNew(info: ConsumerInfo | undefined): number {
+  return (info?.delivered.stream_seq ?? 0) + 1;
+}
+
+function idOf(one: StoredMessage, envelope: Envelope): string {
+  return envelope.id ?? `seq:${one.sequence}`;
+}
+
+/** Yields all dead letters, oldest or newest first, page by page. */
+export async function* deadLetters(
+  api: JetStreamApi,
+  stream: string,
+  newestFirst = false,
+): AsyncGenerator<StoredMessage[]> {
+  const { state } = await api.streamInfo(stream);
+  const first = Math.max(1, state.first_seq);
+  for (let from = first; from <= state.last_seq; from += AT_ONCE) {
+    const count = Math.min(AT_ONCE, state.last_seq - from + 1);
+    const stored = await api.get(
+      stream,
+      Array.from({ length: count }, (_, at) => ({
+        seq: newestFirst ? state.last_seq + first - from - at : from + at,
+      })),
+    );
+    yield stored.filter((one) => one !== undefined);
+  }
+}

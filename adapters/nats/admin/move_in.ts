@@ -1,0 +1,164 @@
+/**
+ * Takes in the jobs of another queue, with records for those that need one.
+ *
+ * @module
+ */
+
+import { MEMBER_HEADER, type MovedBatch, type MovedJob } from "../../../src/broker.ts";
+import { byteLength, hashOf } from "../../kit/core.ts";
+import { levelOf } from "../../kit/levels.ts";
+import { allEnded, publishMessage } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import { type MoveDestination, withFailures } from "../delivery/destination.ts";
+import type { OutgoingJob } from "../enqueue/enqueue.ts";
+import { windowToKeep, withKeptWindow } from "../ids/kept_ids.ts";
+import type { Refusal } from "../ids/taken_ids.ts";
+import { asciiJson, HEADER, type HeaderList, ownHeaders, toNats } from "../messages/envelope.ts";
+import { locationOf, newUid } from "../messages/identity.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import { levelTail, lineTail } from "../streams/names.ts";
+import { isPlainText } from "../tracking/holding.ts";
+import { hasTies, type JobRecord, jobRecordKey, startedWith, untracked } from "../tracking/record.ts";
+import type { JobEntry } from "../tracking/record_store.ts";
+import type { Tracking } from "../tracking/tracking.ts";
+
+interface Arrival extends OutgoingJob {
+  readonly moved: MovedJob;
+}
+
+export async function moveIn(
+  tracking: Tracking,
+  api: JetStreamApi,
+  { id, jobs }: MovedBatch,
+  moverWindowMs: number,
+): Promise<number> {
+  const { queue, intake, results, turns, uniqueIds } = tracking;
+  const { names, store, clock, options } = queue;
+  if (jobs.some((job) => job.dueAt !== undefined))
+    await queue.readClock(api.session, api.verb, api.timeoutMs);
+  // A mover without the queue's definition has the default window. The stream has the app's.
+  const windowMs = moverWindowMs === 0 ? 0 : queue.dedupeWindowMs;
+  const arrivals = jobs.map(
+    (moved, at): Arrival => ({
+      moved,
+      // A reminder moves also where it can get no record, however long its delay is.
+      job: { ...moved, saved: undefined, delayMs: moved.dueAt === undefined ? 0 : 1 },
+      name: `${id}/${at}`,
+      dedupeWindowMs: options.keepIds ? windowMs : undefined,
+    }),
+  );
+  const hasState = await intake.ensureStreams(api, arrivals);
+  const refused = await refusedArrivals(tracking, api, arrivals);
+  const admitted = arrivals.filter((one) => !refused.has(one));
+  const now = clock.latest(queue.now());
+  const entries = await allEnded(admitted.map((one) => prepare(queue, api, one, hasState)));
+  const older = await allEnded(
+    admitted.map(({ job }) => (job.dedupe ? results.entriesBesideWindow(api, job.id) : [])),
+  );
+  const arriving = admitted.map(async ({ moved: job, name }, at) => {
+    const entry = entries[at];
+    const { stream, subject, headers } = placeOf(queue, job, name, now, entry !== undefined);
+    const all: HeaderList = entry
+      ? [...headers, [HEADER.uid, entry.value.uid], [HEADER.turn, "0"]]
+      : withFailures(headers, job.saved, queue.maxMessageBytes - byteLength(job.body));
+    const ack = await publishMessage(api, {
+      stream,
+      subject,
+      payload: job.body,
+      headers: toNats(all),
+    });
+    queue.stored(subject);
+    await results.forget(api, older[at] ?? [], ack, stream);
+    if (entry === undefined) return;
+    const identity = {
+      ...job,
+      uid: entry.value.uid,
+      turn: 0,
+      location: locationOf(names, subject, ack.sequence),
+    };
+    await store.update(api, entry.key, (record) => startedWith(record, identity), entry);
+    if (job.unique) await uniqueIds.takeAgain(api, identity);
+  });
+  await allEnded(arriving);
+  await allEnded<unknown>(jobs.map(({ key }) => key !== undefined && turns.advance(api, { key })));
+  return arrivals.filter((one) => refused.get(one) !== "duplicate").length;
+}
+
+/** Returns the jobs whose kept id is taken. A dead letter takes no id, and a group needs all its members. */
+async function refusedArrivals(
+  { queue, takenIds, results }: Tracking,
+  api: JetStreamApi,
+  arrivals: readonly Arrival[],
+): Promise<Map<Arrival, Refusal>> {
+  const asked = arrivals
+    .filter((one) => windowToKeep(queue.options, one) !== undefined)
+    .filter(({ moved }) => moved.diedAt === undefined && !(MEMBER_HEADER in moved.headers));
+  if (asked.length === 0) return new Map();
+  takenIds.expectRecords(api);
+  await queue.store.catchUp(api);
+  const refused = await takenIds.refusedAmong(api, asked);
+  const byId = Map.groupBy(asked, ({ job }) => job.id);
+  const checking = asked
+    .filter((one) => !refused.has(one))
+    .map(async (one) => {
+      const { id } = one.job;
+      if (byId.get(id)?.[0] !== one || (await results.keepId(api, await results.entriesOf(api, id))))
+        refused.set(one, (await takenIds.isRepeat(api, one)) ? "repeat" : "duplicate");
+    });
+  await allEnded(checking);
+  return refused;
+}
+
+/** Stores the data that must be there when a worker gets the job. Returns undefined for a plain job. */
+async function prepare(
+  { store, options }: NatsQueueState,
+  api: JetStreamApi,
+  arrival: Arrival,
+  hasState: boolean,
+): Promise<JobEntry | undefined> {
+  const { moved: job, name } = arrival;
+  const windowMs = windowToKeep(options, arrival);
+  const { saved, signals, wait, key, unique } = job;
+  const isFindable =
+    options.index || windowMs !== undefined || (hasState && job.dedupe && job.dueAt !== undefined);
+  if (!isFindable && isPlainText(saved) && !(signals ?? wait ?? key ?? unique) && !hasTies(job))
+    return undefined;
+  const first = untracked({ ...job, uid: withKeptWindow(newUid(hashOf(name), job.dedupe), windowMs) });
+  const awaited = job.diedAt === undefined ? wait?.names : undefined;
+  const record: JobRecord = { ...first, saved, signals, awaited, children: wait?.children };
+  return store.update<JobRecord>(api, jobRecordKey(record), (stored) => (stored ? undefined : record), null);
+}
+
+function placeOf(
+  queue: NatsQueueState,
+  job: MovedJob,
+  name: string,
+  now: number,
+  isTracked: boolean,
+): MoveDestination {
+  const { names } = queue;
+  const { priority, attempts, enqueuedAt, dueAt = 0, diedAt, error = "" } = job;
+  const level = levelOf(priority);
+  const headers: HeaderList = [
+    [HEADER.messageId, `moved:${name}`],
+    [HEADER.id, job.id],
+    [HEADER.attempts, String(attempts)],
+    [HEADER.enqueuedAt, String(enqueuedAt)],
+    ...ownHeaders(job),
+  ];
+  if (diedAt !== undefined)
+    return {
+      stream: names.dead,
+      subject: names.deadSubject,
+      headers: [...headers, [HEADER.priority, priority], [HEADER.error, asciiJson(error)]],
+    };
+  if (dueAt <= now && job.key !== undefined)
+    return {
+      stream: names.jobs,
+      subject: names.subject + lineTail(job.key),
+      headers: [...headers, [HEADER.priority, priority]],
+    };
+  const tail =
+    dueAt > now ? queue.laterTail({ dueAt, level }, name.replace("/", "-"), isTracked) : levelTail(level);
+  return { stream: names.jobs, subject: names.subject + tail, headers };
+}

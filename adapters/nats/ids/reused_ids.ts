@@ -1,0 +1,77 @@
+/**
+ * `dedupeWindow: 0`: a job with an id has a record, which keeps the id taken until the job ends.
+ *
+ * The stream keeps its window, because repeated requests and moves rely on it. So each job needs a new message
+ * id, and names the job before it there. Racing producers choose the same one, so one job is stored.
+ *
+ * @module
+ */
+
+import { getMessage } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import type { OutgoingJob } from "../enqueue/enqueue.ts";
+import { messageIdOfJob } from "../messages/envelope.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import { isTracked, type JobRecord, jobRecordKey, trailOf } from "../tracking/record.ts";
+import type { JobEntry } from "../tracking/record_store.ts";
+import { readFreed, skipRecords } from "./freed_ids.ts";
+import type { Refusal, TakenIds } from "./taken_ids.ts";
+
+type NamedJob = OutgoingJob & { readonly uid: string };
+export type Admission = Refusal | { readonly freedId: string };
+
+export function freesIdAtEnd({ job, dedupeWindowMs }: OutgoingJob): boolean {
+  return dedupeWindowMs === 0 && job.dedupe && !job.unique && !job.replacesDone;
+}
+
+export class ReusedIds {
+  readonly #queue: NatsQueueState;
+  readonly #takenIds: TakenIds;
+
+  constructor(queue: NatsQueueState, takenIds: TakenIds) {
+    this.#queue = queue;
+    this.#takenIds = takenIds;
+  }
+
+  /** Returns the message id for a job, or the reason not to store it. */
+  async admit(api: JetStreamApi, { job: { id }, uid }: NamedJob): Promise<Admission> {
+    const { store } = this.#queue;
+    const [own, freed] = await Promise.all([
+      store.read<JobRecord>(api, jobRecordKey({ id, uid })),
+      readFreed(this.#queue, api, id),
+    ]);
+    if (isTracked(own?.value)) return "repeat";
+    const ended: JobEntry[] = [];
+    for await (const page of store.pages<JobRecord>(
+      api,
+      jobRecordKey({ id, uid: "*" }),
+      freed?.value.recordsFrom,
+    )) {
+      for (const entry of page.filter(({ value }) => isTracked(value))) {
+        if (entry.value.uid === uid) return "repeat";
+        if (await this.#takenIds.keeperOf(api, entry)) return "duplicate";
+        ended.push(entry);
+      }
+    }
+    const last = ended.sort((a, b) => this.#lastSequence(a) - this.#lastSequence(b)).at(-1);
+    if (last === undefined) return { freedId: messageIdOfJob(id) };
+    if (ended.length > 1) await skipRecords(this.#queue, api, id, last.revision, freed);
+    return { freedId: `after:${last.value.uid}:${id}` };
+  }
+
+  /**
+   * Call if the server has kept an admitted job out, for the message with this sequence. That may belong to a
+   * job that has ended without a record.
+   */
+  async admitAgain(api: JetStreamApi, one: NamedJob, sequence: number): Promise<Admission> {
+    if (await getMessage(api, this.#queue.names.jobs, { seq: sequence })) return "duplicate";
+    const again = await this.admit(api, one);
+    if (typeof again === "string") return again;
+    // Otherwise another job has come and ended during this enqueue.
+    return again.freedId === one.freedId ? { freedId: `after:${sequence}:${one.job.id}` } : "duplicate";
+  }
+
+  #lastSequence({ value }: JobEntry): number {
+    return trailOf(value).findLast(({ stream }) => stream === this.#queue.names.jobs)?.sequence ?? 0;
+  }
+}

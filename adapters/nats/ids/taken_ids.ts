@@ -1,0 +1,185 @@
+/**
+ * Keeps the id of a tracked job taken until the job ends. The server forgets an id after the dedupe window, and
+ * a job may sleep or wait for much longer.
+ *
+ * @module
+ */
+
+import { getMessage } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import type { NatsSession } from "../connection/session.ts";
+import type { OutgoingJob } from "../enqueue/enqueue.ts";
+import { readEnvelope } from "../messages/envelope.ts";
+import { hasOwnId, identifyStored, isUidOf } from "../messages/identity.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import { toToken } from "../streams/names.ts";
+import { hasEnded, isTracked, JOB, type JobRecord, jobRecordKey, trailOf } from "../tracking/record.ts";
+import type { JobEntry, JobRecords } from "../tracking/record_store.ts";
+import { freedMessageId, freeIds } from "./freed_ids.ts";
+import { hasKeptId, keptIdMs } from "./kept_ids.ts";
+
+/** Older servers read the whole stream to find a subject with a wildcard. */
+const SUBJECT_TREE_VERSION = "2.10.10";
+
+/** Why a job is not stored. A `repeat` was stored by an earlier copy of its request. */
+export type Refusal = "duplicate" | "repeat";
+
+export class TakenIds {
+  readonly #queue: NatsQueueState;
+  readonly #records: JobRecords;
+  #known: { readonly session: NatsSession; readonly at: number; readonly hasRecords: boolean } | undefined;
+
+  constructor(queue: NatsQueueState, records: JobRecords) {
+    this.#queue = queue;
+    this.#records = records;
+  }
+
+  /**
+   * False if the queue has no tracked jobs and remembers none as done, so that enqueues need no lookup. The
+   * result is cached for half a dedupe window. Until then the server still knows the ids of newer jobs.
+   */
+  async mayExist(api: JetStreamApi): Promise<boolean> {
+    const { dedupeWindowMs } = this.#queue;
+    const at = this.#queue.now();
+    if (this.#known?.session !== api.session || at - this.#known.at > dedupeWindowMs / 2)
+      this.#known = { session: api.session, at, hasRecords: await this.#hasRecords(api) };
+    return this.#known.hasRecords;
+  }
+
+  /** Call before an enqueue with `unique`, `keepIds` or a window of 0. The server may forget such ids. */
+  expectRecords({ session }: JetStreamApi): void {
+    this.#known = { session, at: this.#queue.now(), hasRecords: true };
+  }
+
+  /** Call while the queue opens. That usually saves the first enqueue with an id a round trip. */
+  async lookAhead(api: JetStreamApi): Promise<void> {
+    const { store } = this.#queue;
+    const at = this.#queue.now();
+    const hasRecords = await store.has(api, `${JOB}.>`);
+    if (hasRecords || !store.exists) this.#known = { session: api.session, at, hasRecords };
+  }
+
+  async #hasRecords(api: JetStreamApi): Promise<boolean> {
+    const asking = [`${JOB}.>`, "done.*", "ended.*"].map((filter) => this.#queue.store.has(api, filter));
+    return (await Promise.all(asking)).includes(true);
+  }
+
+  /** Returns the jobs whose id belongs to another job that has not ended, or to a dead letter that keeps it. */
+  async refusedAmong<T extends OutgoingJob>(api: JetStreamApi, jobs: readonly T[]): Promise<Map<T, Refusal>> {
+    let asked = jobs.filter(({ job }) => job.dedupe);
+    // The server's memory of ids is of no use to these, so they need a fresh answer.
+    if (asked.some(({ job }) => job.replacesDone)) this.#known = undefined;
+    if (asked.length === 0 || !(await this.mayExist(api))) return new Map();
+    if (asked.length > 1 && api.session.isOlderThan(SUBJECT_TREE_VERSION)) {
+      const keys = await this.#queue.store.keys(api, `${JOB}.>`);
+      const tokens = new Set(keys.map((key) => key.split(".")[1]));
+      asked = asked.filter(({ job }) => tokens.has(toToken(job.id)));
+    }
+    const refused = new Map<T, Refusal>();
+    const checking = asked.map(async (one) => {
+      const refusal = one.job.replacesDone
+        ? (await this.#hasLiveJob(api, one)) && "duplicate"
+        : await this.#refusalOf(api, one);
+      if (refusal) refused.set(one, refusal);
+    });
+    await Promise.all(checking);
+    return refused;
+  }
+
+  /** True if an earlier copy of the job's request has stored it, whatever has become of it since. */
+  async isRepeat(api: JetStreamApi, { job, name }: OutgoingJob): Promise<boolean> {
+    for await (const page of this.#queue.store.pages<JobRecord>(api, jobRecordKey({ id: job.id, uid: "*" })))
+      if (page.some(({ value }) => isTracked(value) && isUidOf(value.uid, name))) return true;
+    return false;
+  }
+
+  /**
+   * Frees the id for a job with `replacesDone`, which the server has kept out for the message with this
+   * sequence. Returns false if that message's job lives. All callers get the same next message id.
+   */
+  async freeIfDone(api: JetStreamApi, one: OutgoingJob, sequence: number): Promise<boolean> {
+    const { names, store } = this.#queue;
+    const stored = await getMessage(api, names.jobs, { seq: sequence });
+    const entry = stored && (await store.read<JobRecord>(api, jobRecordKey(identifyStored(names, stored))));
+    if ((stored && !(entry && hasEnded(entry.value))) || (await this.#hasLiveJob(api, one))) return false;
+    await freeIds(this.#queue, api, [{ id: one.job.id, messages: [{ stream: names.jobs, sequence }] }]);
+    return true;
+  }
+
+  /**
+   * Frees a kept id whose window is over, but which the stream still remembers for the message with
+   * this sequence. Returns the next message id, or undefined if no record shows such an end.
+   */
+  async freeIfPastWindow(api: JetStreamApi, id: string, sequence: number): Promise<string | undefined> {
+    const queue = this.#queue;
+    const stream = queue.names.jobs;
+    for await (const page of queue.store.pages<JobRecord>(api, jobRecordKey({ id, uid: "*" })))
+      for (const { value, storedAt } of page) {
+        if (!hasKeptId(value.uid) || (value.state !== "done" && value.state !== "dead")) continue;
+        if (!trailOf(value).some((one) => one.stream === stream && one.sequence >= sequence)) continue;
+        const windowMs = keptIdMs(value.uid) ?? 0;
+        if (windowMs >= queue.dedupeWindowMs) continue;
+        if (windowMs > 0 && storedAt + windowMs > (await queue.serverNow(api))) continue;
+        await freeIds(queue, api, [{ id, messages: [{ stream, sequence }] }]);
+        return freedMessageId(queue, api, id, sequence);
+      }
+    return undefined;
+  }
+
+  /** The job's own record counts once it has left its first message, so that a repeat adds nothing. */
+  async #hasLiveJob(api: JetStreamApi, { job, uid }: OutgoingJob): Promise<boolean> {
+    for (const entry of await this.#records.withId(api, job.id)) {
+      const { key, revision, value } = entry;
+      if (value.uid === uid) {
+        if (value.turn > 0 || hasEnded(value)) return true;
+      } else if (hasEnded(value)) await this.#records.finish(api, entry);
+      else if (isTracked(value)) {
+        if (!(await this.#records.lacksMessage(api, value))) return true;
+        if ((await this.#queue.store.read(api, key))?.revision !== revision) return true;
+      }
+    }
+    return false;
+  }
+
+  async #refusalOf(api: JetStreamApi, { job, name }: OutgoingJob): Promise<Refusal | undefined> {
+    for await (const page of this.#queue.store.pages<JobRecord>(
+      api,
+      jobRecordKey({ id: job.id, uid: "*" }),
+    )) {
+      for (const entry of page) {
+        const keeper = !(job.unique && entry.value.unique) && (await this.keeperOf(api, entry));
+        if (!keeper) continue;
+        // The job still has its first message, so its enqueue may have stopped halfway. A job with a kept id
+        // is not published again, because the server may have forgotten that id.
+        if (keeper.request === name && !hasKeptId(entry.value.uid)) return undefined;
+        return isUidOf(entry.value.uid, name) ? "repeat" : "duplicate";
+      }
+    }
+    return undefined;
+  }
+
+  /** Returns undefined if the record does not keep its id taken. Only a job's first message has a `request`. */
+  async keeperOf(
+    api: JetStreamApi,
+    { key, revision, value }: JobEntry,
+  ): Promise<{ readonly request?: string | undefined } | undefined> {
+    if (!(await this.#keepsId(api, value))) return undefined;
+    const stored = await this.#records.load(api, value, value.message);
+    if (stored !== undefined) return readEnvelope(stored.headers);
+    // The job has moved on to another message, or else it was purged.
+    const later = await this.#queue.store.read<JobRecord>(api, key);
+    if (later === undefined || !(await this.#keepsId(api, later.value))) return undefined;
+    if (later.revision !== revision) return {};
+    // A node of a cluster can lack a message for a while. So a kept id stays taken until the sweeper's visit.
+    const isInDoubt = api.session.isClustered && hasKeptId(value.uid) && value.state !== "dead";
+    return isInDoubt && (await this.#records.withoutRevived(api, [later])).length > 0 ? {} : undefined;
+  }
+
+  async #keepsId(api: JetStreamApi, record: JobRecord): Promise<boolean> {
+    const { state, uid, ending, idKeptUntil } = record;
+    if (!isTracked(record) || !hasOwnId(uid)) return false;
+    if (state === "dead")
+      return idKeptUntil !== undefined && idKeptUntil > (await this.#queue.serverNow(api));
+    return !hasEnded(record) || ending?.keepIdMs !== undefined;
+  }
+}

@@ -1,0 +1,281 @@
+/**
+ * Reads and changes the records of jobs, and carries out what they have decided. Any number of clients may do
+ * that for one record at once.
+ *
+ * @module
+ */
+
+import type { RawBody } from "../../../src/broker.ts";
+import { isUrgent } from "../../kit/messages.ts";
+import { getMessage, publishMessage, removeMessage } from "../connection/batched_requests.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import { parseLater } from "../delayed/subjects.ts";
+import { isStopping, noteStopping } from "../keys/stopping.ts";
+import type { KeyTurns } from "../keys/turns.ts";
+import { HEADER, readEnvelope, toNats } from "../messages/envelope.ts";
+import {
+  type Identity,
+  identifyStored,
+  isSameLocation,
+  type Location,
+  locationOf,
+  uidOf,
+} from "../messages/identity.ts";
+import { type PulledJob, rawBodyOf } from "../messages/pulled_job.ts";
+import { readyCopy } from "../messages/ready_copy.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import type { StateEntry } from "../state/store.ts";
+import type { Publication } from "../streams/publish.ts";
+import { guardsOthers } from "../streams/skipped_jobs.ts";
+import { type CarryOut, withoutEffects } from "./outbox.ts";
+import {
+  arrived,
+  hasEnded,
+  isPending,
+  isSettling,
+  type JobRecord,
+  jobRecordKey,
+  leavingTrail,
+  withMessage,
+  woken,
+} from "./record.ts";
+import type { Results } from "./results.ts";
+import { withoutRevived } from "./revived.ts";
+
+export type JobEntry = StateEntry<JobRecord>;
+
+/** The things that a caller has at hand, which saves requests. */
+export interface AtHand {
+  readonly body?: RawBody;
+  readonly parked?: StoredMessage;
+  /** True if the caller has just made the decision, so that none of it is carried out yet. */
+  readonly isNew?: boolean;
+  /** True if the caller has carried out all that comes before the record's move. */
+  readonly isPrepared?: boolean;
+  readonly endTurn?: PulledJob["endTurn"] | undefined;
+}
+
+/** Makes a job with `unique` take its id again. */
+export type TakeId = (api: JetStreamApi, record: JobRecord) => Promise<void>;
+
+export class JobRecords {
+  readonly #queue: NatsQueueState;
+  readonly #results: Results;
+  readonly #carryOut: CarryOut;
+  readonly #turns: KeyTurns;
+  readonly #takeId: TakeId;
+
+  constructor(queue: NatsQueueState, results: Results, carryOut: CarryOut, turns: KeyTurns, takeId: TakeId) {
+    this.#takeId = takeId;
+    this.#turns = turns;
+    this.#queue = queue;
+    this.#results = results;
+    this.#carryOut = carryOut;
+  }
+
+  withId(api: JetStreamApi, id: string): Promise<JobEntry[]> {
+    return this.withoutRevived(api, this.#queue.store.readAll(api, jobRecordKey({ id, uid: "*" })));
+  }
+
+  /** Returns the record of a delivered message, for a takeover. */
+  async ofDelivery(api: JetStreamApi, identity: Identity): Promise<JobEntry | undefined> {
+    return (
+      (await this.#turns.readyRecords.take(identity)) ?? this.#queue.store.read(api, jobRecordKey(identity))
+    );
+  }
+
+  withoutRevived(api: JetStreamApi, entries: Promise<JobEntry[]> | JobEntry[]): Promise<JobEntry[]> {
+    const isOutdated = (record: JobRecord): boolean | Promise<boolean> =>
+      isPending(record) || this.lacksMessage(api, record);
+    return withoutRevived(api, this.#queue.store, entries, isOutdated);
+  }
+
+  /** True if the message of a job that has not ended is missing. False for a source. */
+  async lacksMessage(api: JetStreamApi, record: JobRecord): Promise<boolean> {
+    const { message } = record;
+    if (hasEnded(record) || message === undefined || !this.isOwn(message)) return false;
+    return (await this.load(api, record, message)) === undefined;
+  }
+
+  /** Changes a record as a client that does not hold the job. `change` may return it as it is. */
+  async change(api: JetStreamApi, known: JobEntry, change: (record: JobRecord) => JobRecord): Promise<void> {
+    const changed = (record: JobRecord | undefined): JobRecord | undefined => {
+      const next = record && change(record);
+      return next === record ? undefined : next;
+    };
+    const entry = await this.#queue.store.update(api, known.key, changed, known);
+    if (entry !== undefined && !isSettling(entry.value)) await this.finish(api, entry);
+  }
+
+  /** Makes the jobs of parked messages ready, and removes the messages. Returns false for each stale one. */
+  wake(api: JetStreamApi, messages: readonly StoredMessage[]): Promise<boolean>[] {
+    const { store, names } = this.#queue;
+    const deciding = messages.map(async (parked) => {
+      const identity = identifyStored(names, parked);
+      let isWoken = false;
+      const entry = await store.update<JobRecord>(api, jobRecordKey(identity), (stored) => {
+        const record = withMessage(stored, identity);
+        isWoken = record !== undefined;
+        return record && woken(record);
+      });
+      const open = entry && !isSettling(entry.value) ? entry : undefined;
+      if (open !== undefined) await this.#prepare(api, open, {});
+      return { parked, stream: identity.location.stream, open, isWoken };
+    });
+    // The copies leave together, so that the requests for one record do not change their order.
+    const decided = Promise.allSettled(deciding);
+    return deciding.map(async (decision) => {
+      const { parked, stream, open, isWoken } = await decided.then(() => decision);
+      if (open !== undefined) await this.finish(api, open, { parked, isPrepared: true });
+      if (!isWoken) await removeMessage(api, stream, parked.sequence);
+      return isWoken;
+    });
+  }
+
+  /** Carries out a record's effects, and then its move. Then its key goes on. */
+  async finish(api: JetStreamApi, entry: JobEntry, atHand: AtHand = {}): Promise<void> {
+    const { value: changed } = entry;
+    const { key, state } = changed;
+    // A job that is released keeps its turn.
+    const [hasAdvanced, count] = await Promise.all([
+      this.#finish(api, entry, atHand),
+      atHand.endTurn?.(!changed.isInTurn),
+    ]);
+    if (count === 0 && state === "done") return;
+    // Its claim advances the key.
+    if (state === "ready" && changed.message?.isPaced) return;
+    if (isStopping(changed)) await noteStopping(this.#queue, api, changed);
+    else if (key !== undefined && state !== "held" && !hasAdvanced)
+      await this.#turns.advance(api, { key, changed, ...(count && { count }) });
+  }
+
+  /** Returns true if the job has joined its key's line, and the key was advanced. */
+  async #finish(api: JetStreamApi, first: JobEntry, atHand: AtHand): Promise<boolean> {
+    let hasAdvanced = false;
+    const { store } = this.#queue;
+    const { key } = first;
+    let entry: JobEntry | undefined = first;
+    while (entry !== undefined && isPending(entry.value)) {
+      const record: JobRecord = entry.value;
+      const { outbox, ending, move, turn } = record;
+      // The job has gone on, and this is another worker's verdict.
+      if (record.holder !== first.value.holder && isSettling(record)) return false;
+      if (entry !== first || !atHand.isPrepared) await this.#prepare(api, entry, atHand);
+      const copy = move && (await this.#copy(api, record, atHand));
+      // Another client has finished the move, or the message was purged. The sweeper sees to the latter.
+      if (move !== undefined && copy === undefined) return false;
+      const finished = (stored: JobRecord | undefined): JobRecord | undefined => {
+        if (stored?.turn !== turn || !isPending(stored)) return undefined;
+        const next = { ...withoutEffects(stored, outbox), ...(ending && { ending: undefined }) };
+        if (copy === undefined || stored.move === undefined) return next;
+        return stored.isWoken ? woken(arrived(next, copy)) : arrived(next, copy);
+      };
+      entry = await store.update(api, key, finished, entry);
+      if (copy?.isInLine && record.key !== undefined && entry !== undefined && !hasEnded(entry.value)) {
+        // Until the old message is removed, it makes another worker repeat this after a crash.
+        await this.#turns.advance(api, { key: record.key, changed: entry.value });
+        hasAdvanced = true;
+      }
+      // The old message of an urgent job may be a ready one.
+      if (move === "ready" && isUrgent(record.signals)) await this.discard(api, record, record.message);
+      else if (move === "ready" && record.message)
+        await removeMessage(api, record.message.stream, record.message.sequence);
+    }
+    if (entry?.value.state === "cancelled" && !entry.value.wasHeld) {
+      const isGone = await this.discard(api, entry.value, entry.value.message);
+      if (!isGone && entry.value.key !== undefined) await noteStopping(this.#queue, api, entry.value);
+    }
+    if (entry?.value.state === "ready" && isUrgent(entry.value.signals)) await this.#urge(api, entry);
+    return hasAdvanced;
+  }
+
+  /** Carries out all that comes before a record's move. */
+  async #prepare(api: JetStreamApi, { key, value: record }: JobEntry, atHand: AtHand): Promise<void> {
+    const { id, outbox, ending, move } = record;
+    if (outbox !== undefined) await this.#carryOut(api, { queue: this.#queue.name, key }, outbox);
+    if (ending !== undefined)
+      await this.#results.add(api, id, ending, (await this.#body(api, record, atHand)) ?? "");
+    if (record.unique && move === "ready" && record.message?.state === "dead")
+      await this.#takeId(api, record);
+    // If a crash has left that message behind, it would outlast the tombstone and begin the job again.
+    await this.discard(api, record, leavingTrail(record));
+  }
+
+  /** Moves a ready job to the urgent ones, if the queue has a rate. */
+  async #urge(api: JetStreamApi, known: JobEntry): Promise<void> {
+    const { store, throttle, consumers } = this.#queue;
+    const { turn, message } = known.value;
+    const stored = (await throttle.ledger.read(api))?.rate && (await this.load(api, known.value, message));
+    if (!stored || (consumers.bySubject(stored.subject)?.kind ?? "urgent") === "urgent") return;
+    const moved = (record: JobRecord | undefined): JobRecord | undefined =>
+      record?.state === "ready" && record.turn === turn
+        ? { ...record, turn: turn + 1, move: "ready" }
+        : undefined;
+    const entry = await store.update(api, known.key, moved, known);
+    if (entry?.value.move === "ready") await this.finish(api, entry, { parked: stored });
+  }
+
+  /** Returns a message of the job, if it exists. A stream that was created again may have another one there. */
+  async load(
+    api: JetStreamApi,
+    { uid }: JobRecord,
+    location: Location | undefined,
+  ): Promise<StoredMessage | undefined> {
+    const stored = location && (await getMessage(api, location.stream, { seq: location.sequence }));
+    return stored && uidOf(readEnvelope(stored.headers), stored.sequence, stored.storedAt) === uid
+      ? stored
+      : undefined;
+  }
+
+  /** False for a message of a source. Eddy only acks those. */
+  isOwn({ stream }: Location): boolean {
+    return stream === this.#queue.names.jobs || stream === this.#queue.names.dead;
+  }
+
+  /** Removes a message of the job, if it exists. Returns false if it has to stay until a worker drops it. */
+  async discard(api: JetStreamApi, record: JobRecord, location: Location | undefined): Promise<boolean> {
+    if (location === undefined || !this.isOwn(location)) return true;
+    const stored = await this.load(api, record, location);
+    if (stored === undefined) return true;
+    if (await guardsOthers(this.#queue, api, stored)) return false;
+    await removeMessage(api, location.stream, location.sequence);
+    this.#queue.delayed.remove(stored.subject);
+    return true;
+  }
+
+  /** Publishes the message of a record's turn. Returns undefined if the one before it is missing. */
+  async #copy(api: JetStreamApi, record: JobRecord, atHand: AtHand): Promise<Location | undefined> {
+    const { names } = this.#queue;
+    const copy = await this.#publication(api, record, atHand);
+    if (copy === undefined) return undefined;
+    // The server may have forgotten the id of an earlier copy. A second one would count as delayed for long.
+    const mayExist = !atHand.isNew && parseLater(copy.subject) !== undefined;
+    const earlier = mayExist ? await getMessage(api, copy.stream, { last_by_subj: copy.subject }) : undefined;
+    const { sequence } = earlier ?? (await publishMessage(api, copy));
+    this.#queue.stored(copy.subject);
+    return locationOf(names, copy.subject, sequence);
+  }
+
+  async #publication(api: JetStreamApi, record: JobRecord, atHand: AtHand): Promise<Publication | undefined> {
+    const { names } = this.#queue;
+    const { move, message, turn } = record;
+    if (typeof move === "object") {
+      const payload = await this.#body(api, record, atHand);
+      if (payload === undefined) return undefined;
+      return { ...move, payload, headers: toNats([...move.headers, [HEADER.turn, String(turn)]]) };
+    }
+    const { parked } = atHand;
+    const isAtHand = parked && isSameLocation(message, locationOf(names, parked.subject, parked.sequence));
+    const stored = isAtHand ? parked : await this.load(api, record, message);
+    const urgent = stored && this.#queue.consumers.bySubject(stored.subject)?.level;
+    return (
+      stored && readyCopy(names, stored, { turn, urgent, line: record.isInTurn ? undefined : record.key })
+    );
+  }
+
+  async #body(api: JetStreamApi, record: JobRecord, { body }: AtHand): Promise<RawBody | undefined> {
+    if (body !== undefined) return body;
+    const stored = await this.load(api, record, record.message);
+    return stored && rawBodyOf(stored.data);
+  }
+}

@@ -1,0 +1,134 @@
+import type { JobState, PeekedJob, PeekOptions } from "../../../src/broker.ts";
+import { lowerCase } from "../../kit/core.ts";
+import { MAX_STEP_BYTES, MAX_STEPS, type ScriptCaller, stepsFor } from "../connection/steps.ts";
+import { type ReadRecord, readRecord } from "../format/job_record.ts";
+import { PEEK } from "../scripts/mod.ts";
+
+/** Stands for "no limit", as a number that Redis can read. */
+const MAX_PEEKED = 1_000_000_000;
+/** The size of a search's request. With `inFewRequests`, each one is twice as large as the last. */
+const SEARCH = { steps: 8, bytesPerStep: 1_500_000 } as const;
+/** A search for a key usually reads all jobs, so its requests are this many times larger. */
+const KEY_SEARCH_SCALE = 8;
+/** The most bytes that a step reads, if it does not return all of them. */
+const MAX_READ_BYTES = 4 * MAX_STEP_BYTES;
+/** Tells the script to cut no body. */
+const WHOLE = -1;
+
+const LEVELS = { high: 0, normal: 1, low: 2 } as const;
+
+/**
+ * Lists jobs. A step sees a limited number of jobs and a reply holds `maxBytes`, so this may take several
+ * requests.
+ */
+export async function peekJobs(
+  run: ScriptCaller,
+  state: JobState,
+  limit: number,
+  options: PeekOptions,
+  maxBytes: number,
+): Promise<PeekedJob[]> {
+  const { withBodies = true, bodyBytes, newestFirst = false, search = "", isKey = false } = options;
+  // An escaped byte is stored as three, and base64 can be cut after every fourth.
+  const kept = withBodies ? (bodyBytes === undefined ? WHOLE : 4 * bodyBytes) : 0;
+  const wanted = JSON.stringify((isKey ? search : lowerCase(search)).toWellFormed());
+  const most = Math.min(Math.floor(limit), MAX_PEEKED);
+  const width = state === "delayed" ? 2 : 1;
+  const found: string[] = [];
+  let [skipped, stride, left, lastBytes, scale] = [0, 0, 1, 0, isKey ? KEY_SEARCH_SCALE : 1];
+  while (left > 0 && found.length < most * width) {
+    const missing = most - found.length / width;
+    const listedBytes = kept === WHOLE ? maxBytes : MAX_READ_BYTES;
+    const readBytes = Math.min(search ? scale * SEARCH.bytesPerStep : listedBytes, MAX_READ_BYTES);
+    const argsOf = (before: number): string[] =>
+      [state, missing, skipped + before, readBytes, kept, newestFirst, wanted, isKey, before === 0].map(
+        String,
+      );
+    const useful = search ? scale * SEARCH.steps : Math.ceil(missing / stride);
+    // The steps share the reply, and their jobs may be somewhat larger than the last ones.
+    const steps = stepsFor(left, stride, argsOf, Math.min(useful, (0.8 * maxBytes) / lastBytes, MAX_STEPS));
+    for (const args of steps) args.push(String(Math.floor(maxBytes / steps.length)));
+    for (const reply of await run.all(PEEK, steps)) {
+      const [, records, seen, unseen, bytes] = reply as [string, string[], number, number, number];
+      found.push(...records);
+      // Claims move the jobs forward meanwhile. So a search for a key reads the last ones again.
+      const passed = Math.ceil(seen * (isKey ? 0.9 : 1));
+      const isAsPlanned = passed === stride;
+      [skipped, stride, left, lastBytes] = [skipped + passed, passed, unseen, bytes];
+      if (!isAsPlanned) break;
+    }
+    if (options.inFewRequests) scale *= 2;
+  }
+  return readPeeked(state, found.slice(0, most * width));
+}
+
+/** Returns the jobs that a script found, in the order in which they would be claimed. */
+export function readPeeked(state: JobState, found: readonly string[]): PeekedJob[] {
+  switch (state) {
+    case "ready":
+      return found.map((record) => peekedJob(state, readRecord(record)));
+    case "held":
+      return found
+        .map((record) => readRecord(record))
+        .sort((a, b) => LEVELS[a.priority] - LEVELS[b.priority] || a.place - b.place)
+        .map((record) => ({ ...peekedJob(state, record), attempts: record.attempts + 1 }));
+    case "delayed": {
+      // Each record is followed by its due time. The pending job of a group has none.
+      const jobs: PeekedJob[] = [];
+      for (let at = 0; at + 1 < found.length; at += 2) {
+        jobs.push({
+          ...peekedJob(state, readRecord(found[at] as string)),
+          ...(found[at + 1] !== "" && { dueAt: Number(found[at + 1]) }),
+        });
+      }
+      return jobs;
+    }
+    case "dead":
+      // A new one moves the others, so two requests may have found the same.
+      return [...new Set(found)].map((text) => {
+        const { at, reason = "", record } = readEnded(text);
+        return { ...peekedJob(state, record), error: reason, diedAt: at };
+      });
+    case "done":
+      return found.map((text) => {
+        const { at, reason: result, record } = readEnded(text);
+        return { ...peekedJob(state, record), doneAt: at, ...(result === undefined ? {} : { result }) };
+      });
+  }
+}
+
+/** Reads a dead letter, `diedAt|error⏎record`, or a finished job, `doneAt|result⏎record`. */
+function readEnded(text: string) {
+  const bar = text.indexOf("|");
+  const end = text.indexOf("\n");
+  const json = text.slice(bar + 1, end);
+  return {
+    at: Number(text.slice(0, bar)),
+    reason: json === "" ? undefined : readReason(json),
+    record: readRecord(text.slice(end + 1)),
+  };
+}
+
+function readReason(json: string): string {
+  try {
+    return String(JSON.parse(json));
+  } catch {
+    return json;
+  }
+}
+
+function peekedJob(state: JobState, record: ReadRecord): PeekedJob {
+  const { id, attempts, enqueuedAt, priority, key, headers, body, saved, waits } = record;
+  return {
+    id: id === "" ? "malformed" : id,
+    state,
+    attempts,
+    enqueuedAt,
+    priority,
+    ...(key === undefined ? {} : { key }),
+    headers,
+    body,
+    ...(saved === undefined ? {} : { saved }),
+    ...(waits?.signals && { signals: waits.signals }),
+  };
+}

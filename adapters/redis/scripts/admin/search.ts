@@ -1,0 +1,224 @@
+import { MOST_SIGNALS_LENGTH } from "../../../../src/broker.ts";
+import { exposing, lua } from "../base/lua.ts";
+import { script } from "../base/script.ts";
+import { APPENDED } from "../delivery/saves.ts";
+import { ADD } from "../enqueue/add.ts";
+import { ARRIVALS } from "../enqueue/arrivals.ts";
+import { LOOKUP, MAX_UNINDEXED } from "../ids/id_index.ts";
+import { GROUPS } from "../messages/groups.ts";
+import { ENDED } from "../storage/ended.ts";
+import { ID_PATTERN } from "../storage/job_record.ts";
+import { SIGNAL_NAMES } from "../storage/waits.ts";
+import { FOUND_JOBS } from "./found_jobs.ts";
+
+/** One request of a search reads ready and delayed jobs until it has seen this many jobs or bytes. */
+const MAX_SEEN = 8_000;
+const MAX_SEEN_BYTES = 1_500_000;
+
+/** Finds most held and finished jobs before the script's libraries are defined. `delivery/fast_path.ts` says why. */
+const FAST_FIND = lua`
+local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
+local most_read = arg() == '1' and math.huge or ${MAX_UNINDEXED}
+local function wants(where) return contains(states, where) end
+local function found(where, detail, due) return {'ok', 0, 0, where, detail, due} end
+
+-- A plain search for this text rules out most jobs, and is faster than reading their ids.
+local field_of_id = '|' .. id .. '|'
+
+local function held_job()
+  for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
+    for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
+      if contains(record, field_of_id) and string.match(record, '${ID_PATTERN}') == id then
+        return {key = lease_key(lease), lease = lease, index = slot, record = record}
+      end
+    end
+  end
+end
+
+-- True if no unfinished job holds the id.
+local holders
+local function is_id_free()
+  if holders == nil then holders = try('GET', PREFIX .. 'id:' .. id) end
+  return not error_in(holders) and (tonumber(holders) or 0) < 1
+end
+
+local held, has_no_end = deed == 'find' and held_job(), false
+if held and not state.appends then return found('held', held.record) end
+if deed == 'find' and not (held or state.grouped) and wants('done') and is_id_free() and
+  not call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')[1] then
+  local done = call('GET', PREFIX .. 'done:' .. id)
+  if done then return found('done', done) end
+  has_no_end = true
+end
+`;
+
+/**
+ * Searches for one job by its id, and then finds, cancels, runs or signals it.
+ *
+ * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search; the number of
+ * the place to start at; how many jobs to skip there; `1` to read long places that have no index; the name,
+ * the value and the reserve of a signal.
+ *
+ * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
+ * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
+ * job begin with a line, as `PEEK` returns them. A delayed job is followed by its due time. In place of
+ * the record, `signal` returns its result, and `cancel` the queues with messages.
+ *
+ * The deed `deleteDead` takes several ids in place of the signal, and deletes the oldest dead letter of each.
+ * Its reply ends with the queues with messages, and a list with 1 for each id that had a dead letter.
+ *
+ * Long places have an index (see `ids/id_index.ts`). A full database has no room for one, and a search may then
+ * take several requests. Workers move jobs meanwhile: from the delayed ones to the line of a key, to the end
+ * of the ready ones, and from their head to a lease. The search takes the same way. It reads each place from
+ * its end, because new jobs shift the others towards the part that is not read yet. Deleted jobs shift them
+ * back, so each request reads a few jobs again. Every request looks at the leases. So a search misses only a
+ * job that was claimed and retried between two of its requests.
+ *
+ * An unfinished job comes before a dead letter or a finished job with the same id.
+ */
+export const SEARCH = script(
+  [
+    exposing(["with_appended"], APPENDED),
+    exposing(["undelay"], ARRIVALS),
+    LOOKUP,
+    exposing(["report", "revive", "dead_fields", "remove_dead"], ENDED),
+    ADD,
+    GROUPS,
+    SIGNAL_NAMES,
+    FOUND_JOBS,
+  ],
+  lua`
+change.brings_jobs = deed == 'signal'
+if deed ~= 'find' then prepare() end
+
+if deed == 'deleteDead' then
+  local existed, is_taken = {}, {}
+  for one in arg do
+    local had = 0
+    for _, field in ipairs(dead_fields(one)) do
+      local letter = had == 0 and not is_taken[field] and call('HGET', DEAD, field)
+      if letter then
+        cancel_job(dead_job(field, letter))
+        is_taken[field] = true
+        had = 1
+      end
+    end
+    existed[#existed + 1] = had
+  end
+  update_groups()
+  conclude()
+  return found('dead', announce_messages(), existed)
+end
+
+local function signal(job, name, value, reserve, is_refused)
+  if contains(waits_of(job).signals, '\r' .. name .. ' ') then return 'repeated' end
+  if is_refused then return 'dead' end
+  if not add_signal(job, name, value, ${MOST_SIGNALS_LENGTH} - reserve) then return 'full' end
+  save_jobs({job})
+  conclude()
+  return 'delivered'
+end
+
+-- Does the deed to a job that is not done, and returns the reply. A find returns the text.
+local function act(where, job, text, due)
+  if deed == 'find' then return found(where, attach(text, job.line and #job.line + 2), due) end
+  if deed == 'signal' then return found(where, signal(job, arg(), arg(), arg(), arg() == where)) end
+  if deed == 'cancel' then
+    cancel_job(job)
+    update_groups()
+  elseif where == 'delayed' then
+    undelay({job.record})
+    state.news = true
+  end
+  conclude()
+  return found(where, announce_messages())
+end
+
+if deed ~= 'find' then held = held_job() end
+if held then return act('held', held, deed == 'find' and with_appended(held.lease, {held.record}, held.index)[1]) end
+
+-- Returns the reply for a dead letter or a finished job with the id, if there is one.
+local function ended()
+  if has_no_end then return end
+  for _, field in ipairs(wants('dead') and dead_fields(id) or {}) do
+    local letter = call('HGET', DEAD, field)
+    if letter then return act('dead', dead_job(field, letter), letter) end
+  end
+  local done = wants('done') and call('GET', PREFIX .. 'done:' .. id)
+  return done and found('done', deed == 'find' and done or 'ended')
+end
+-- If no unfinished job holds the id, an ended one saves the search. That could miss a job without dedupe,
+-- which must not lose a signal or a cancel.
+local group = wants('delayed') and group_holding(id)
+local known = not group and deed ~= 'signal' and deed ~= 'cancel' and is_id_free() and ended()
+if known then return known end
+
+-- Searches one place. Returns the job or nil, true unless there is more to read, its field and its index.
+local seen = {jobs = 0, bytes = 0}
+local function seek(command, key)
+  local size = command == 'ZRANGE' and indexed_keys[DELAYED] and indexed_size(key)
+  if size then
+    local entry = size > 0 and table.remove(index_entries(key, id))
+    if not entry then return nil, true end
+    local record, is_known, field = indexed_job(key, id, entry)
+    if is_known then return record, true, field end
+  end
+  while seen.jobs < ${MAX_SEEN} and seen.bytes < ${MAX_SEEN_BYTES} and skip < most_read do
+    local fitting = math.max(1, seen.jobs, math.floor(${MAX_SEEN_BYTES} / state.largest))
+    local most = math.min(${MAX_SEEN} - seen.jobs, most_read - skip, fitting)
+    local some, fields = read_from_end(command, key, skip, most)
+    for i = #some, 1, -1 do
+      if contains(some[i], field_of_id) and id_of(some[i]) == id then
+        return some[i], true, fields and fields[i], i - #some - skip - 1
+      end
+      seen.bytes = seen.bytes + #some[i]
+    end
+    seen.jobs = seen.jobs + #some
+    skip = skip + #some
+    if #some < most then return nil, true end
+  end
+  return nil, false
+end
+
+local is_one_request = start == 1 and skip == 0
+local route = {{'ZRANGE', DELAYED}}
+if wants('ready') then
+  if state.keys then route[2] = {'ZRANGE', WAITING} end
+  for level = 2, 0, -1 do route[#route + 1] = {'LRANGE', ready(level)} end
+  route[#route + 1] = {'ZRANGE', RETURNED}
+end
+for at = start, (wants('delayed') or wants('ready')) and #route or 0 do
+  local command, key = unpack(route[at])
+  local record, is_read, field, index = seek(command, key)
+  if record then
+    -- A signal treats delayed and ready jobs alike.
+    local due = key == DELAYED and deed ~= 'signal' and tonumber(call('ZSCORE', key, record))
+    local where = due and due > now() and 'delayed' or 'ready'
+    if not wants(where) then break end
+    local job = {key = key, field = field, index = command == 'LRANGE' and index, record = record}
+    return act(where, job, record, where == 'delayed' and due or nil)
+  end
+  -- A signal prefers an index to several requests, between which it could miss its job.
+  if not is_read and (skip >= most_read or deed == 'signal' and most_read < math.huge) then
+    return {'ok', -1, 0}
+  end
+  if not is_read then return {'ok', at, math.max(0, skip - math.floor(seen.jobs / 100))} end
+  skip = 0
+end
+if group then
+  if deed == 'signal' then return found('delayed', 'unknown') end
+  local pending = call('HMGET', group.key, 'at', 'record')
+  if deed ~= 'find' then
+    change_group(group, deed)
+    conclude()
+  end
+  return found('delayed', '0|' .. pending[1] .. '|' .. pending[2], '')
+end
+if deed == 'cancel' and is_one_request then free_lost_id(id) end
+local reply = ended()
+if reply then return reply end
+if deed == 'signal' and call('EXISTS', PREFIX .. 'ended:' .. id) == 1 then return found('done', 'ended') end
+return {'ok', 0, 0}
+`,
+  FAST_FIND,
+);

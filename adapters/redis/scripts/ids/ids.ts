@@ -1,0 +1,200 @@
+/**
+ * The Lua code for ids that callers chose.
+ *
+ * The key `id:ID` counts the unfinished jobs that hold this id. When the last one ends, the key expires after
+ * the dedupe window. For `NewJob.unique`, the key is a list of the waiting jobs' records instead.
+ *
+ * An id that stayed taken would swallow later jobs. So a key that cannot be updated is deleted. A change writes
+ * these keys after its jobs. Until then, `q.taken` and `q.tracked` hold its ids.
+ *
+ * A job that is done may leave the keys `done:ID` and `ended:ID`, which a newer job with its id deletes. A
+ * queue that ever had such a key has the field `kept`. Others pay no command.
+ *
+ * @module
+ */
+import { URGENT } from "../../../../src/broker.ts";
+import { lua } from "../base/lua.ts";
+
+export const IDS = lua`
+local function id_key(q, id) return q.prefix .. 'id:' .. id end
+-- Returns the id that a job holds until it has ended, or nil.
+local function held_id(record)
+  local _, from, to = parse(record)
+  return from and string.sub(record, to + 2, to + 2) == ' ' and string.sub(record, from, to) or nil
+end
+
+-- True if no job holds the id, counting those of this change. In q.taken, false marks an id that has no key.
+local function is_unheld(q, id)
+  q.taken = q.taken or {}
+  if q.taken[id] or q.tracked and q.tracked[id] then return false end
+  return q.taken[id] == false or call('EXISTS', id_key(q, id)) == 0
+end
+
+-- Sets the keys of new ids. A token need not allow MSET.
+local function store_ids(keys)
+  in_parts(function(part)
+    local command = {'MSET'}
+    for i = 3, #part do add_pair(command, part[i], '1') end
+    on_undo({'UNLINK', unpack(part, 3)})
+    if part[4] and not error_in(try(unpack(command))) then return end
+    for i = 3, #part do must({'SET', part[i], '1'}) end
+  end, '', '', keys)
+end
+
+-- Takes an id for a new job. True if it was free.
+local function take_id(q, id, window)
+  if q.window ~= window then set_field(q, 'window', window) end
+  local was_free = is_unheld(q, id)
+  if was_free then
+    q.taken[id] = true
+    if not q.new_ids then
+      local keys = {}
+      q.new_ids = keys
+      on_stored(function() store_ids(keys) end)
+    end
+    table.insert(q.new_ids, id_key(q, id))
+    if_stopped({'UNLINK', id_key(q, id)})
+  end
+  return was_free
+end
+
+-- Counts one holder less. After the last one, the id stays taken for the window. Returns how many are left.
+local function release_id(id, window)
+  local key = id_key(state, id)
+  -- Most acks end here, without the bookkeeping of write.
+  local holders, refusal = try('DECR', key), nil
+  if holders == 0 and try('PEXPIRE', key, window or 0) == 1 then return 0 end
+  if error_in(holders) then holders, refusal = write({'DECR', key}) end
+  if refusal and contains(refusal, 'WRONGTYPE') then return end
+  if refusal or holders < 1 and insist({'PEXPIRE', key, window or 0}) then insist({'UNLINK', key}) end
+  return not refusal and holders
+end
+
+-- Releases the id of a job that has ended. It does not wait for the commit: a follow-up may want this id.
+-- The window lasts least_ms or longer.
+local function end_id(id, least_ms)
+  local is_longer = least_ms and tonumber(least_ms) > (tonumber(state.window) or 0)
+  local holders = id and release_id(id, is_longer and least_ms or state.window)
+  if holders then on_undo({'SET', id_key(state, id), holders + 1}) end
+end
+
+-- Takes the id of a dead letter again, even if another job holds it too.
+local function retake_id(id)
+  if not id or error_in(try('GET', id_key(state, id))) then return end
+  state.taken = state.taken or {}
+  state.taken[id] = true
+  if_stopped({'UNLINK', id_key(state, id)})
+  on_stored(function()
+    must({'INCR', id_key(state, id)})
+    on_undo(function() release_id(id, state.window) end)
+    must({'PERSIST', id_key(state, id)})
+  end)
+end
+
+-- Frees the id of a deleted job, with no window.
+local function free_id(record, is_dead)
+  local id = held_id(record)
+  if not id then return end
+  on_stored(function()
+    if is_dead then
+      local holders = try('GET', id_key(state, id))
+      if not error_in(holders) and (tonumber(holders) or 0) < 1 then insist({'UNLINK', id_key(state, id)}) end
+    else
+      local holders = release_id(id, 0)
+      if holders then on_undo({'SET', id_key(state, id), holders + 1}) end
+    end
+  end)
+end
+
+-- Frees an id that seems held, although a search has found no unfinished job. Releases up to 0.6 left such ids.
+local function free_lost_id(id)
+  local holders = (state.window or state.keys == '2') and try('GET', id_key(state, id))
+  if holders and (tonumber(holders) or 1) > 0 then must({'UNLINK', id_key(state, id)}) end
+end
+
+-- Forgets the jobs that are done and have these ids, so that they are not taken for newer ones.
+local function forget_done(q, ids)
+  if not q.kept or #ids == 0 then return end
+  in_parts(function(unlisting)
+    local unlinking = {'UNLINK'}
+    for i = 3, #unlisting do
+      add_pair(unlinking, q.prefix .. 'done:' .. unlisting[i], q.prefix .. 'ended:' .. unlisting[i])
+    end
+    on_commit(function()
+      local deleted, refusal = write(unlinking)
+      -- Readers skip an entry that stays behind.
+      if not refusal and deleted > 0 then write(unlisting) end
+      return refusal
+    end, {unlinking})
+  end, 'ZREM', q.prefix .. 'done', ids)
+end
+
+local function is_urgent(record)
+  return contains(record, ' ${URGENT}') and string.find(split_waits(record).signals, '\r[!-~]+ ${URGENT}')
+end
+
+-- See limits/lines.ts.
+local keep_tally
+
+-- Notes that a job waits as this record. is_ready is false for one that is delayed or in the line of its key.
+local function track(q, record, is_ready)
+  if q.held_by_key and (is_ready or select(3, marks(record))) then keep_tally(q, record, true) end
+  if (q.limited or q.rules and contains(q.rules, '"rate"')) and is_urgent(record) then
+    if not q.urged then set_field(q, 'urged', '1') end
+    must({'ZADD', q.prefix .. 'urgent', 0, id_of(record)})
+    q.news = true
+  end
+  local id = q.keys == '2' and marks(record)
+  if not id then return end
+  if q.untracked and q.untracked[record] then
+    q.untracked[record] = nil
+    return
+  end
+  q.tracked = q.tracked or {}
+  q.tracked[id] = q.tracked[id] or {}
+  table.insert(q.tracked[id], record)
+end
+
+-- Notes that it no longer does, unless the same change tracks the record again.
+local function untrack(q, record)
+  if q.held_by_key then keep_tally(q, record, false) end
+  local id = q.keys == '2' and marks(record)
+  if not id then return end
+  q.untracked = q.untracked or {}
+  q.untracked[record] = id
+end
+
+-- Makes the lists of NewJob.unique a part of the change, ahead of the key of its request.
+local function save_tracking(q)
+  local added, untracked = {}, q.untracked or {}
+  for id, records in pairs(q.tracked or {}) do
+    for _, record in ipairs(records) do
+      if not untracked[record] then
+        added[#added + 1] = {'LREM', id_key(q, id), -1, record}
+        if_stopped(added[#added])
+      end
+    end
+  end
+  table.insert(change.receipts, 1, function()
+    for _, inverse in ipairs(added) do
+      local _, refusal = write({'RPUSH', inverse[2], inverse[4]})
+      -- The key has another type while a job without NewJob.unique holds the id.
+      if not refusal then on_undo(inverse) elseif not contains(refusal, 'WRONGTYPE') then fail(refusal) end
+    end
+  end)
+  for record, id in pairs(untracked) do
+    table.insert(change.untracking, {only_if = {{'', 'LINDEX', id_key(q, id), 0}}, 'LREM', id_key(q, id), 0, record})
+  end
+  q.tracked = nil
+  q.untracked = nil
+end
+
+-- Call once no undo log can bring the untracked jobs back, and before they are deleted.
+local function drop_untracked()
+  for _, command in ipairs(change.untracking) do
+    local refusal = insist(command)
+    if refusal and not contains(refusal, 'WRONGTYPE') then insist({'UNLINK', command[2]}) end
+  end
+  change.untracking = {}
+end
+`;

@@ -1,0 +1,101 @@
+/**
+ * Turns the diagnosis of the user's queues into findings. It only reads.
+ *
+ * @module
+ */
+import type { BrokerQueue, QueueSizes } from "../broker.ts";
+import { type Finding, failed, ok, skipped, warning } from "../diagnostics.ts";
+import { QueueAbsentError } from "../errors.ts";
+import { FAULTS } from "../worker/diagnosis/causes.ts";
+import {
+  type DiagnosedApp,
+  diagnoseQueues,
+  type QueueCondition,
+} from "../worker/diagnosis/diagnose_queues.ts";
+import { fromNote } from "../worker/drain/last_drain.ts";
+import { ADD_CRON, lastDrainWords, NO_DRAIN_YET } from "../worker/drain/report_words.ts";
+import { type QueueReading, readQueue } from "../worker/history/activity.ts";
+import { failedFinding, reasonOf } from "./failure.ts";
+
+const CHECK = "backlog";
+
+export interface Backlog {
+  readonly reading: QueueReading;
+  /** The finding, unless the diagnosis has one. */
+  readonly otherwise: Finding;
+}
+
+/** Opens one of the user's queues and reads it. Never rejects. */
+export async function readBacklog(app: DiagnosedApp, queue: BrokerQueue): Promise<Backlog> {
+  const { name } = queue;
+  try {
+    await queue.open();
+    const reading = await readQueue(app.broker, queue);
+    const { sizes } = reading;
+    const otherwise = sizes
+      ? ok(CHECK, `Queue ${name}: ${sizes.ready} ready, ${sizes.held} running${otherCounts(sizes)}`)
+      : skipped(CHECK, `The broker cannot count the jobs of queue ${name}`);
+    return { reading, otherwise };
+  } catch (error) {
+    const unread = (otherwise: Finding): Backlog => ({ reading: { sizes: null }, otherwise });
+    if (error instanceof QueueAbsentError) return unread(ok(CHECK, `Queue ${name} is not created yet`));
+    if (isOwn(app, name)) return unread(failedFinding(CHECK, error));
+    return unread(skipped(CHECK, `Queue ${name} is not this app's, and was not read. ${reasonOf(error)}`));
+  }
+}
+
+/**
+ * Returns a finding for each queue, after one for the last drain if that is known.
+ *
+ * @param reported a queue that an earlier report has covered. Only its record of the last drain is needed.
+ */
+export async function checkBacklogs(
+  app: DiagnosedApp,
+  backlogs: ReadonlyMap<string, Backlog>,
+  reported?: string,
+): Promise<Finding[]> {
+  const readings = new Map([...backlogs].map(([name, { reading }]) => [name, reading]));
+  const conditions = await diagnoseQueues(app, readings);
+  const queues = [...backlogs]
+    .filter(([name]) => name !== reported)
+    .map(([name, backlog]) => ({ name, ...backlog, ...conditions.get(name) }));
+  // The drains of another app name none of this app's queues. Its rare cron must not fail `--strict` here.
+  const ofOtherApps = [...readings.values()].flatMap(({ drainNote }) => {
+    const names = fromNote(drainNote)?.queues ?? [];
+    return names.some((name) => isOwn(app, name)) ? [] : names;
+  });
+  const findings = queues.map(({ name, reading: { sizes }, otherwise, diagnosis }) => {
+    if (diagnosis === undefined || otherwise.status === "failed") return otherwise;
+    const isFault = FAULTS.some((cause) => cause === diagnosis.cause);
+    const finding = isFault ? failed : ofOtherApps.includes(name) ? skipped : warning;
+    const counts = sizes?.dead || sizes?.delayed ? ` (${sizes.held} running${otherCounts(sizes)})` : "";
+    return finding(CHECK, `Queue ${name}: ${diagnosis.message}${counts}`, diagnosis.fix);
+  });
+  const own = queues.filter(({ name }) => isOwn(app, name));
+  return [...checkLastDrain(own, app.platform.wallNow()), ...findings];
+}
+
+function checkLastDrain(queues: readonly (Backlog & QueueCondition)[], now: number): Finding[] {
+  if (queues.some(({ awaitsCron }) => awaitsCron)) return [skipped("drains", NO_DRAIN_YET, ADD_CRON)];
+  // Beside a backlog, a drain that found no job is an earlier one, or that of another object.
+  const hasBacklog = queues.some(({ reading }) => reading.sizes?.ready);
+  const drains = queues.flatMap(({ lastDrain }) => lastDrain ?? []);
+  const [last] = drains.sort((a, b) => b.at - a.at);
+  const isShown = last?.report && !(hasBacklog && last.report.stopped === "empty");
+  return isShown ? [ok("drains", lastDrainWords(last, now))] : [];
+}
+
+/** Returns the counts that are usually 0, each after a comma. */
+function otherCounts({ delayed, dead, paused }: QueueSizes): string {
+  const parts = [
+    delayed > 0 && `${delayed} retrying or delayed`,
+    dead > 0 && `${dead} failed`,
+    paused && "paused",
+  ];
+  return parts.map((part) => (part ? `, ${part}` : "")).join("");
+}
+
+/** True if the app declares the queue, or if its code is unknown. */
+function isOwn({ definition }: DiagnosedApp, name: string): boolean {
+  return definition?.queues.some(({ handler }) => handler.queue.name === name) ?? true;
+}

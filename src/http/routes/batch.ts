@@ -1,0 +1,99 @@
+/**
+ * `POST /v1/queues/:queue/batch`: enqueues jobs that have options of their own. The client (`eddy/client`)
+ * uses it.
+ *
+ * @module
+ */
+
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
+import { JOB_ID, type RawBody } from "../../broker.ts";
+import { byteLength, encodeBody, malformed } from "../../define/body.ts";
+import { isValueTooDeep, TOO_DEEP } from "../../define/json.ts";
+import type { QueueDefinition } from "../../define/queue.ts";
+import { InvalidBodyError } from "../../errors.ts";
+import { JOB_DURATIONS, JOB_OPTIONS } from "../../job/enqueue/new_jobs.ts";
+import { fromBase64 } from "../../util/base64.ts";
+import { options } from "../../util/validate.ts";
+import {
+  assertNoParameters,
+  CHANGE_METHODS,
+  jsonOptionsOf,
+  Refusal,
+  refuseOption,
+  refuseOtherMethods,
+  withDurations,
+} from "../request.ts";
+import type { EnqueueRouteOptions } from "./enqueue.ts";
+
+const REQUEST_ID_HELP = "1 to 100 printable ASCII characters, without spaces or |";
+/** The ids of the jobs are made from it, so it is shorter than theirs. */
+const REQUEST_ID = v.pipe(
+  v.string(REQUEST_ID_HELP),
+  v.regex(JOB_ID, REQUEST_ID_HELP),
+  v.maxLength(100, REQUEST_ID_HELP),
+);
+const JOB = options({
+  body: v.optional(v.unknown()),
+  bodyBase64: v.optional(v.pipe(v.string("base64"), v.base64("base64"))),
+  ...JOB_OPTIONS,
+});
+export const BATCH_OPTIONS = options({
+  requestId: v.optional(REQUEST_ID),
+  jobs: v.array(withDurations(JOB, JOB_DURATIONS), "a list of jobs"),
+});
+
+/**
+ * Returns the route. If one job cannot be enqueued, none is. A request that is repeated with its `requestId`
+ * adds nothing, and returns the same.
+ */
+export function batchRoute({
+  registry,
+  producer,
+  maxBodyBytes,
+  maxRequestBytes,
+  maxLines,
+}: EnqueueRouteOptions): Hono {
+  const routes = new Hono();
+  routes.post("/queues/:queue/batch", async (c) => {
+    assertNoParameters(c, "The jobs and their options are JSON in the request's body");
+    const queue = registry.define(c.req.param("queue"));
+    const { requestId, jobs } = await jsonOptionsOf(c.req.raw, BATCH_OPTIONS, maxRequestBytes);
+    if (jobs.length > maxLines) {
+      throw new Refusal(
+        413,
+        "too-large",
+        `The request has more than ${maxLines} jobs. Send several requests`,
+      );
+    }
+    try {
+      const raw = jobs.map(({ body, bodyBase64, ...job }, index) => ({
+        ...job,
+        body: bodyBase64 === undefined ? storedBodyOf(queue, index, body) : fromBase64(bodyBase64),
+      }));
+      const large = raw.findIndex(({ body }) => byteLength(body) > maxBodyBytes);
+      if (large >= 0) {
+        throw new Refusal(413, "too-large", `The body of job ${large} is larger than ${maxBodyBytes} bytes`);
+      }
+      return c.json({ jobs: await producer.enqueueRaw(queue, raw, requestId) });
+    } catch (error) {
+      if (error instanceof InvalidBodyError) {
+        throw new Refusal(422, error.code, `Job ${error.index}: ${error.reason}`, { index: error.index });
+      }
+      return refuseOption(error);
+    }
+  });
+  refuseOtherMethods(routes, "/queues/:queue/batch", CHANGE_METHODS);
+  return routes;
+}
+
+/** Returns a body as the queue stores it. */
+export function storedBodyOf({ name, codec }: QueueDefinition, index: number, body: unknown): RawBody {
+  try {
+    if (isValueTooDeep(body)) throw new TypeError(TOO_DEEP);
+    return encodeBody(codec, body);
+  } catch (error) {
+    const { reason, issues } = malformed(error);
+    throw new InvalidBodyError(name, index, reason, issues);
+  }
+}

@@ -1,0 +1,176 @@
+/**
+ * Shows and controls single jobs and runs, and waits for their results.
+ *
+ * @module
+ */
+
+import type { Context } from "hono";
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
+import { isJobId, type PeekedJob } from "../../broker.ts";
+import { shownResult } from "../../define/shown_value.ts";
+import type { ControlTarget } from "../../job/control_target.ts";
+import { current } from "../../job/waits/wait_for_end.ts";
+import { storedId } from "../../names.ts";
+import type { Producer } from "../../producer/producer.ts";
+import { cancelOrRefuse } from "../../producer/refusals.ts";
+import { shownJob, shownWithBody } from "../../producer/shown_job.ts";
+import { type JobDetails, RESTART } from "../../producer/single_jobs.ts";
+import { idFromSegment } from "../../util/id_paths.ts";
+import { options, wholeText } from "../../util/validate.ts";
+import { journalOf } from "../../workflow/check.ts";
+import {
+  type ChangedJob,
+  deleteJob,
+  pauseRun,
+  refuseLost,
+  restartRun,
+  resumeRun,
+  runJobNow,
+} from "../../workflow/control.ts";
+import { accessOf, allowedBodies, assertFullAccess } from "../auth.ts";
+import type { QueueRegistry } from "../registry.ts";
+import {
+  assertNoParameters,
+  CHANGE_METHODS,
+  jsonOptionsOf,
+  parametersOf,
+  READ_METHODS,
+  Refusal,
+  refuseOtherMethods,
+  unknownJob,
+  withTextDurations,
+} from "../request.ts";
+import { BOOLEAN_PARAMETER, supported } from "./queues.ts";
+
+export const JOB_PARAMETERS = options({
+  bodies: BOOLEAN_PARAMETER,
+  bodyStart: BOOLEAN_PARAMETER,
+  calls: BOOLEAN_PARAMETER,
+});
+/** Servers and proxies cut connections that are silent for longer, and a Worker has 50 requests. */
+const MAX_WAIT_MS = 30_000;
+export const RESULT_PARAMETERS = options({
+  timeoutMs: v.optional(wholeText(1, MAX_WAIT_MS, "whole milliseconds"), String(MAX_WAIT_MS)),
+});
+
+interface JobRouteOptions {
+  readonly registry: QueueRegistry;
+  readonly producer: Producer;
+}
+
+/** Returns the routes for single jobs. */
+export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
+  const routes = new Hono();
+  const path = "/queues/:queue/jobs/:id";
+  const targetOf = (c: Context): Promise<ControlTarget> => registry.target(c.req.param("queue") ?? "");
+
+  routes.get(path, async (c) => {
+    const { bodies, bodyStart, calls } = parametersOf(c, JOB_PARAMETERS);
+    const withBody = allowedBodies(c, bodies, bodyStart);
+    const target = await targetOf(c);
+    const job = await shownJob(target, await find(target, c), calls === "true");
+    return c.json(shownWithBody(accessOf(c) === "full" ? job : withoutData(job), withBody));
+  });
+  refuseOtherMethods(routes, path, READ_METHODS);
+
+  routes.get(`${path}/result`, async (c) => {
+    assertFullAccess(c);
+    const { timeoutMs } = parametersOf(c, withTextDurations(RESULT_PARAMETERS, { timeout: "timeoutMs" }));
+    // Otherwise a misspelt id would wait for the whole time.
+    const target = await targetOf(c);
+    await find(target, c);
+    const [queue, id] = [target.queue.name, idOf(c)];
+    const { signal } = c.req.raw;
+    const definition = await registry.find(queue);
+    const result = await producer.result(definition, id, { timeoutMs, signal }).catch((error) => {
+      throw signal.aborted ? new Refusal(400, "cut-off", "The caller did not wait for the result") : error;
+    });
+    return c.json({ queue, id, result: shownResult(result) });
+  });
+  refuseOtherMethods(routes, `${path}/result`, READ_METHODS);
+
+  routes.get(`${path}/journal`, async (c) => {
+    assertFullAccess(c);
+    assertNoParameters(c);
+    const target = await targetOf(c);
+    const journal = await journalOf(target.queue, await find(target, c)).catch(refuseLost(idOf(c), "read"));
+    if (journal !== undefined) return c.json(journal as object);
+    throw new Refusal(
+      404,
+      "unknown-job",
+      "The job has no journal: it is a plain job, or a run that has not begun",
+    );
+  });
+  refuseOtherMethods(routes, `${path}/journal`, READ_METHODS);
+
+  /** Adds a route that changes one job. `needs` is the method that the broker must have. */
+  const change = (
+    verb: string,
+    needs: "cancel" | "runNow" | "signal",
+    act: (target: ControlTarget, id: string, c: Context) => Promise<object>,
+  ): void => {
+    routes.post(`${path}/${verb}`, async (c) => {
+      assertNoParameters(c);
+      const target = await targetOf(c);
+      const { queue } = target;
+      const id = idOf(c);
+      supported<never, unknown>(queue, needs === "signal" ? "workflows" : needs, queue[needs]);
+      return c.json({ queue: queue.name, id, ...(await act(target, id, c)) });
+    });
+    refuseOtherMethods(routes, `${path}/${verb}`, CHANGE_METHODS);
+  };
+  change("cancel", "cancel", async (target, id) => mustChange(await cancelOrRefuse(target, id)));
+  change("run-now", "runNow", async (target, id) => mustChange(await runJobNow(target, id)));
+  change("pause", "signal", async (target, id) => ({ was: await pauseRun(target, id) }));
+  change("resume", "signal", async (target, id) => ({ was: await resumeRun(target, id) }));
+  change("restart", "signal", async (target, id, c) => ({
+    was: await restartRun(target, id, await jsonOptionsOf(c.req.raw, RESTART)),
+  }));
+  change("delete", "cancel", async (target, id) => {
+    if (await deleteJob(target, id)) return { deleted: true };
+    throw unknownJob();
+  });
+  return routes;
+}
+
+function mustChange(changed: ChangedJob): ChangedJob {
+  const { was, run } = changed;
+  if (was === undefined) throw unknownJob();
+  if (was !== "done") return changed;
+  throw new Refusal(409, "job-done", `The job is ${run ?? was} already, so nothing was changed`, { run });
+}
+
+async function find({ queue }: ControlTarget, c: Context): Promise<PeekedJob> {
+  const find = supported(queue, "looking up single jobs", queue.find);
+  const found = await current((states) => find(storedId(idOf(c)), states));
+  if (found === undefined) throw unknownJob();
+  return found;
+}
+
+/** Returns the id in the path, as the user gave it. */
+export function idOf(c: Context): string {
+  const id = idFromSegment(c.req.param("id") ?? "");
+  if (isJobId(storedId(id))) return id;
+  throw unknownJob();
+}
+
+/** Returns a job without its result, what its handler saved, and the fields of errors. Names remain. */
+function withoutData({ result: _result, progress: _progress, notes: _notes, ...job }: JobDetails) {
+  const { run, failure, signals } = job;
+  const calls = run?.calls?.map(({ value: _, error, ...call }) => ({
+    ...call,
+    error: error && { name: error.name, message: error.message },
+  }));
+  return {
+    ...job,
+    steps: onlyNames(job.steps),
+    signals: signals && onlyNames(signals),
+    failure: failure && { ...failure, error: undefined },
+    run: run && { ...run, calls, log: undefined, inbox: run.inbox?.map((one) => ({ ...one, value: null })) },
+  };
+}
+
+function onlyNames(values: object): Record<string, null> {
+  return Object.fromEntries(Object.keys(values).map((name) => [name, null]));
+}

@@ -1,0 +1,269 @@
+/**
+ * Shows queues and their jobs, and changes them: redrive, clear, pause, resume.
+ *
+ * @module
+ */
+
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
+import type { BrokerQueue, JobState } from "../../broker.ts";
+import { LIMIT_DURATIONS } from "../../define/handler_durations.ts";
+import { KEY_LIMIT, LIMITS } from "../../define/options.ts";
+import { BrokerError, InvalidOptionError, NotSupportedError } from "../../errors.ts";
+import type { ControlTarget } from "../../job/control_target.ts";
+import { ID, mustSupport } from "../../job/enqueue/new_jobs.ts";
+import { limitedKeys, limitKey } from "../../job/key_limits.ts";
+import { FOR_MS, pausedKeys, pauseKey, resumeKey } from "../../job/paused_keys/changes.ts";
+import type { Platform } from "../../platform.ts";
+import { peekedBodies } from "../../producer/body_start.ts";
+import { PAGE_CURSOR } from "../../producer/job_pages.ts";
+import { peekJobs } from "../../producer/peek.ts";
+import {
+  CLEARED_STATE,
+  clearQueue,
+  countJobs,
+  JOB_STATES,
+  pauseQueue,
+} from "../../producer/queue_control.ts";
+import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../../producer/redrive.ts";
+import { listedJob, listedPage } from "../../producer/shown_job.ts";
+import { firstLines } from "../../root_cause.ts";
+import { searchFor } from "../../util/search.ts";
+import { oneOf, options, whole, wholeText } from "../../util/validate.ts";
+import { MAX_MINUTES } from "../../worker/history/entries.ts";
+import { accessOf, allowedBodies } from "../auth.ts";
+import type { ReportHistory } from "../history/stored.ts";
+import { type QueueRouteOptions, reportQueues } from "../monitoring/queue_reports.ts";
+import {
+  assertNoParameters,
+  brokerRefusal,
+  CHANGE_METHODS,
+  jsonOptionsOf,
+  parametersOf,
+  READ_METHODS,
+  Refusal,
+  refuseOtherMethods,
+  withDurations,
+} from "../request.ts";
+
+export const QUEUES_PARAMETERS = options({
+  cursor: v.optional(wholeText(0), "0"),
+  minutes: v.optional(wholeText(1, MAX_MINUTES)),
+  undeclared: v.optional(oneOf(["true", "false"])),
+  runs: v.optional(oneOf(["true", "false"]), "true"),
+});
+/** A parameter that is false unless it is given, such as `bodies`. */
+export const BOOLEAN_PARAMETER = v.optional(oneOf(["true", "false"]), "false");
+export const PEEK_PARAMETERS = options({
+  limit: v.optional(wholeText(1, 1_000), "20"),
+  bodies: BOOLEAN_PARAMETER,
+  bodyStart: BOOLEAN_PARAMETER,
+  search: v.optional(v.string(), ""),
+  newest: v.optional(oneOf(["true", "false"]), "false"),
+  key: v.optional(ID),
+  cursor: PAGE_CURSOR,
+});
+export const REDRIVE_OPTIONS = options({
+  ids: v.optional(
+    v.pipe(
+      v.array(v.string("a job's id"), "a list of 1 to 1,000 ids"),
+      v.minLength(1, "a list of 1 to 1,000 ids"),
+      v.maxLength(1_000, "a list of 1 to 1,000 ids"),
+    ),
+  ),
+  limit: v.optional(whole(1)),
+});
+export const CLEAR_OPTIONS = options({
+  states: v.pipe(
+    v.array(CLEARED_STATE, 'a list of "ready", "delayed", "failed" and "done"'),
+    v.minLength(1, 'at least one of "ready", "delayed", "failed" and "done"'),
+  ),
+});
+export const PAUSE_OPTIONS = options({ forMs: FOR_MS, key: v.optional(ID) });
+export const RESUME_OPTIONS = options({ key: v.optional(ID) });
+export const KEY_LIMIT_OPTIONS = options({ key: ID, ...KEY_LIMIT });
+const IN_BODY = "Options are JSON in the request's body";
+
+/** Returns the routes for queues and their jobs. */
+export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: ReportHistory): Hono {
+  const { registry, platform } = routeOptions;
+  const routes = new Hono();
+
+  routes.get("/queues", async (c) => {
+    const { cursor, minutes, runs, undeclared } = parametersOf(c, QUEUES_PARAMETERS);
+    const { queues, stored, next, searched, searchError } = await reportQueues(routeOptions, {
+      isSelected: (index) => index >= cursor,
+      withRuns: runs === "true",
+      withOthers: undeclared && undeclared === "true",
+    });
+    const history = minutes && reportHistory(stored, minutes);
+    return c.json({
+      queues,
+      history,
+      searchError,
+      ...(searched && { searched }),
+      ...(next && { cursor: cursor + next }),
+    });
+  });
+  refuseOtherMethods(routes, "/queues", READ_METHODS);
+
+  routes.get("/queues/:queue/counts", async (c) => {
+    assertNoParameters(c);
+    const target = await registry.target(c.req.param("queue"));
+    return c.json({ queue: target.queue.name, counts: await countJobs(target) });
+  });
+  refuseOtherMethods(routes, "/queues/:queue/counts", READ_METHODS);
+
+  const peekPath = "/queues/:queue/:state{ready|delayed|running|failed|done|held|dead}";
+  routes.get(peekPath, async (c) => {
+    const state = JOB_STATES[c.req.param("state") as JobState];
+    const { limit, bodies, bodyStart, search, newest, key, cursor } = parametersOf(c, PEEK_PARAMETERS);
+    const target = await registry.target(c.req.param("queue") ?? "");
+    const { queue } = target;
+    const withBodies = allowedBodies(c, bodies, bodyStart);
+    if ((key ?? cursor) !== undefined) {
+      if (search !== "" || newest === "true")
+        throw new Refusal(400, "invalid-option", "Use key and cursor, or search and newest");
+      const page = await listedPage(target, state, { key, cursor, limit, withBodies });
+      return c.json({ queue: queue.name, state, ...page });
+    }
+    const peek = supported(queue, "peek", queue.peek);
+    const found = await peekJobs(peek, state, limit, {
+      ...peekedBodies(withBodies),
+      search,
+      newestFirst: newest === "true",
+    });
+    // Otherwise a reader could guess the hidden lines of an error, letter by letter.
+    const isHit = searchFor(accessOf(c) === "read" ? search : "");
+    const jobs = found.filter((job) => isHit({ ...job, error: job.error && firstLines(job.error) }));
+    return c.json({ queue: queue.name, state, jobs: jobs.map((job) => listedJob(job, withBodies)) });
+  });
+  refuseOtherMethods(routes, peekPath, READ_METHODS);
+
+  routes.post("/queues/:queue/redrive", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const target = await registry.target(c.req.param("queue"));
+    const { queue } = target;
+    const { ids, limit } = await jsonOptionsOf(c.req.raw, REDRIVE_OPTIONS);
+    if (ids === undefined) {
+      return c.json({ queue: queue.name, ...(await redriveOldest(target, limit ?? MAX_REDRIVEN)) });
+    }
+    if (limit !== undefined) {
+      throw new Refusal(400, "invalid-option", "Use ids or limit, not both");
+    }
+    return c.json({ queue: queue.name, ...(await redriveNamed(target, ids, platform)) });
+  });
+
+  routes.post("/queues/:queue/clear", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const target = await registry.target(c.req.param("queue"));
+    const { queue } = target;
+    const { states } = await jsonOptionsOf(c.req.raw, CLEAR_OPTIONS);
+    return c.json({ queue: queue.name, cleared: await clearQueue(target, states) });
+  });
+
+  routes.post("/queues/:queue/pause", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const target = await registry.target(c.req.param("queue"));
+    const { queue } = target;
+    const { forMs, key } = await jsonOptionsOf(c.req.raw, withDurations(PAUSE_OPTIONS, { for: "forMs" }));
+    if (key !== undefined) {
+      await pauseKey({ broker: registry.broker, queue, platform }, key, { forMs });
+      return c.json({ queue: queue.name, paused: true, forMs, key });
+    }
+    await pauseQueue(target, forMs, "for");
+    return c.json({ queue: queue.name, paused: true, forMs });
+  });
+
+  routes.post("/queues/:queue/resume", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const queue = await registry.open(c.req.param("queue"));
+    const { key } = await jsonOptionsOf(c.req.raw, RESUME_OPTIONS);
+    if (key === undefined) await supported(queue, "resume", queue.resume)();
+    else await resumeKey({ broker: registry.broker, queue, platform }, key);
+    return c.json({ queue: queue.name, paused: false, key });
+  });
+
+  routes.get("/queues/:queue/paused-keys", async (c) => {
+    assertNoParameters(c);
+    const queue = await registry.open(c.req.param("queue"));
+    return c.json({
+      queue: queue.name,
+      keys: await pausedKeys({ broker: registry.broker, queue, platform }),
+      limits: queue.limitedKeys ? await limitedKeys({ broker: registry.broker, queue }) : [],
+    });
+  });
+  refuseOtherMethods(routes, "/queues/:queue/paused-keys", READ_METHODS);
+
+  routes.post("/queues/:queue/limits", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const name = c.req.param("queue");
+    await registry.find(name);
+    const rules = await jsonOptionsOf(c.req.raw, withDurations(LIMITS, LIMIT_DURATIONS));
+    const purpose = `for queue ${name}`;
+    if (rules.running ?? rules.rate) mustSupport(registry.broker, "rate", "running or rate", purpose);
+    if (rules.running) mustSupport(registry.broker, "limits", "running", purpose);
+    if (rules.perKey !== undefined) mustSupport(registry.broker, "keys", "perKey", purpose);
+    await registry.setRules(name, rules).catch((error: unknown) => {
+      // The rules are valid, so this broker lacks one of them.
+      throw error instanceof InvalidOptionError ? new NotSupportedError(error.message) : error;
+    });
+    return c.json({ queue: name, rules });
+  });
+
+  routes.post("/queues/:queue/limit-key", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const target = await registry.target(c.req.param("queue"));
+    const { key, ...limit } = await jsonOptionsOf(
+      c.req.raw,
+      withDurations(KEY_LIMIT_OPTIONS, LIMIT_DURATIONS),
+    );
+    await limitKey(target, key, limit);
+    return c.json({ queue: target.queue.name, key, ...limit });
+  });
+
+  for (const verb of ["redrive", "clear", "pause", "resume", "limits", "limit-key"]) {
+    refuseOtherMethods(routes, `/queues/:queue/${verb}`, CHANGE_METHODS);
+  }
+  return routes;
+}
+
+/**
+ * Redrives the dead letters with these ids, and returns the ids without one. Refuses with 404 if there is
+ * none at all, with 409 if all are refused runs, and with 503 if the broker fails. These answers say what
+ * was redriven before. At the platform's request limit, the 503 also lists the ids that remain.
+ */
+async function redriveNamed(
+  target: ControlTarget,
+  ids: readonly string[],
+  { requestMeter }: Platform,
+): Promise<Redriven> {
+  const done: Redriven = { redriven: 0, absent: [] };
+  const unique = [...new Set(ids)];
+  for (const [index, id] of unique.entries()) {
+    try {
+      await redriveByIds(target, [id], done);
+    } catch (error) {
+      if (!(error instanceof BrokerError)) throw error;
+      const remaining = requestMeter?.isLimitError(error) ? unique.slice(index) : undefined;
+      throw brokerRefusal(error, { ...done, remaining });
+    }
+  }
+  if (done.redriven > 0) return done;
+  const reason = done.refused?.[0]?.reason;
+  if (reason)
+    throw new Refusal(409, "run-refused", `Cannot resume the run: ${reason}. Use restart`, { ...done });
+  const message =
+    "No dead letter has one of these ids. See the queue's dead letters, or leave out ids to redrive all";
+  throw new Refusal(404, "no-dead-letter", message, { ...done });
+}
+
+/** Returns an optional method of a queue, bound to it. Refuses with 501 if the broker does not have it. */
+export function supported<Args extends unknown[], Result>(
+  queue: BrokerQueue,
+  name: string,
+  method: ((...args: Args) => Promise<Result>) | undefined,
+): (...args: Args) => Promise<Result> {
+  if (method !== undefined) return method.bind(queue);
+  throw new NotSupportedError(`This broker does not support ${name}`);
+}

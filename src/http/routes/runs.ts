@@ -1,0 +1,57 @@
+/**
+ * Lists the runs of all workflows, and acts on those that match a filter.
+ *
+ * @module
+ */
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
+import type { BulkAction, RunFilter } from "../../job/list/types.ts";
+import { ACTS_ON, endsKey } from "../../job/list/types.ts";
+import { actOnPage, BULK_CURSOR } from "../../producer/bulk.ts";
+import { oneOf, options, wholeText } from "../../util/validate.ts";
+import { CURSOR, FILTER, listRuns } from "../../workflow/list/list.ts";
+import type { QueueRegistry } from "../registry.ts";
+import {
+  assertNoParameters,
+  CHANGE_METHODS,
+  jsonOptionsOf,
+  parametersOf,
+  READ_METHODS,
+  refuseOption,
+  refuseOtherMethods,
+} from "../request.ts";
+
+const TIME = v.optional(wholeText(0, undefined, "Unix milliseconds"));
+export const RUNS_PARAMETERS = options({
+  ...FILTER,
+  notUndone: v.optional(oneOf(["true"])),
+  since: TIME,
+  until: TIME,
+  limit: v.optional(wholeText(1, 1_000), "50"),
+  cursor: CURSOR,
+});
+export const RUN_ACTION_OPTIONS = options({ ...FILTER, cursor: BULK_CURSOR });
+
+export function runRoutes(registry: QueueRegistry): Hono {
+  const routes = new Hono();
+  routes.get("/runs", async (c) => {
+    const { limit, cursor, notUndone, ...others } = parametersOf(c, RUNS_PARAMETERS);
+    const filter: RunFilter = { ...others, notUndone: notUndone && true };
+    return c.json(await listRuns(await registry.workflows(filter.queue), filter, { limit, cursor }));
+  });
+  refuseOtherMethods(routes, "/runs", READ_METHODS);
+
+  for (const action of Object.keys(ACTS_ON) as BulkAction[]) {
+    routes.post(`/runs/${action}`, async (c) => {
+      assertNoParameters(c, "The filter is JSON in the request's body");
+      const { cursor, ...filter } = await jsonOptionsOf(c.req.raw, RUN_ACTION_OPTIONS);
+      const scope = filter.queue !== undefined ? "named" : endsKey(action, filter) ? "all" : "runs";
+      const targets = await registry.workflows(filter.queue, scope === "all");
+      return c.json(
+        await actOnPage(targets, action, filter, { limit: 50, cursor }, scope).catch(refuseOption),
+      );
+    });
+    refuseOtherMethods(routes, `/runs/${action}`, CHANGE_METHODS);
+  }
+  return routes;
+}
