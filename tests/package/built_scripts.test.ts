@@ -29,7 +29,7 @@ afterAll(() => {
 /** Returns the exports of the modules with Lua as JSON, which leaves out functions. */
 async function luaIn(root: string, extension: string): Promise<string[]> {
   const scripts = join(root, "adapters/redis/scripts");
-  const names = readdirSync(scripts).filter((name) => name.endsWith(extension));
+  const names = readdirSync(scripts, { recursive: true }).filter((name) => name.endsWith(extension));
   return await Promise.all(
     names.sort().map(async (name) => JSON.stringify(await import(join(scripts, name)))),
   );

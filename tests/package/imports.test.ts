@@ -125,7 +125,7 @@ describe("imports", () => {
     }
     expect(imports.get("src/worker")).toContain("src/job");
     const order =
-      "src port util loop define job workflow worker schedules producer partitions move compat http".split(
+      "src port util loop define job workflow worker schedules producer doctor partitions move compat http".split(
         " ",
       );
     const rankOf = (folder: string): number => order.indexOf(folder.replace("src/", ""));
@@ -266,7 +266,9 @@ describe("the walls", () => {
   test("keep the producer, the worker and workflows out of that kit", () => {
     const loaded = reachedFrom(["adapters/kit/core.ts", "adapters/kit/mod.ts"], "loads");
     expect(loaded).toContain("src/errors.ts");
-    expect(loaded.filter((path) => /^src\/(producer|worker|workflow|compat)\//.test(path))).toEqual([]);
+    expect(loaded.filter((path) => /^src\/(producer|doctor|worker|workflow|compat)\//.test(path))).toEqual(
+      [],
+    );
   });
 
   test("keep brokers, apps and commands out of the shim", () => {

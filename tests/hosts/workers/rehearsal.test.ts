@@ -14,8 +14,8 @@ setDefaultTimeout(120_000);
 const WATCHFUL = join(import.meta.dir, "rehearsal_worker.ts");
 /** The functions that use a real socket, timer or console, which a rehearsal cannot call. */
 const REAL_IO = new RegExp(
-  "^adapters/(redis/(http_pool|settings|http_client.ts (post|readReply)|connection.ts warn)|" +
-    "nats/(steady_socket|sleep|options|inbox.ts $)|kit/options.ts warn)",
+  "^adapters/(redis/(http/pool|settings|http/transport.ts (post|readReply)|connection/connection.ts warn)|" +
+    "nats/(options|connection/(steady_socket|sleep|inbox.ts $))|kit/options.ts warn)",
 );
 
 const scratch = new Scratch();

@@ -55,8 +55,8 @@ test("the package exports this document. If it is outdated, run npm run build", 
 });
 
 test("every error code in the source is in tools/openapi/errors.ts, with its status", () => {
-  const files = readdirSync(join(ROOT, "src/http"))
-    .filter((name) => name.endsWith(".ts"))
+  const files = readdirSync(join(ROOT, "src/http"), { recursive: true })
+    .filter((name) => name.endsWith(".ts") && !/^(clients|dashboard)/.test(name))
     .map((name) => `src/http/${name}`);
   files.push("runtimes/workers/http_api.ts", "runtimes/cli/commands/worker.ts");
   const source = files.map((file) => readFileSync(join(ROOT, file), "utf8")).join("\n");
