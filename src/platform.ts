@@ -65,7 +65,7 @@ export interface Platform {
    * was busy may fire early by its own clock: a callback that depends on the time must check `now()` again.
    */
   setTimer(ms: number, fn: () => void): CancelTimer;
-  /** Calls `fn` in a later turn of the event loop, sooner than a timer would. Default: a timer of 0 ms. */
+  /** Calls `fn` in a later tick of the event loop, sooner than a timer would. Default: a timer of 0 ms. */
   readonly defer?: ((fn: () => void) => void) | undefined;
   /** A number in [0, 1). */
   random(): number;

@@ -84,7 +84,7 @@ export function checkedQueue(
   const queue = makeQueue();
   let isOpen = false;
 
-  // Not an async function, because that would delay every reply by some turns of the microtask queue.
+  // Not an async function, because that would delay every reply by some ticks of the microtask queue.
   const guard = <T>(verb: string, call: () => Promise<T>): Promise<T> => {
     try {
       if (broker.isClosed) throw closedError(broker.name, verb);

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { LONGEST_TURN_MS } from "./block_watch.ts";
+import { MAX_TICK_MS } from "./block_watch.ts";
 import { AutoPrefetch, movingAverage } from "./prefetch.ts";
 
 /** A queue's figures from an earlier drain. */
-export interface Measured {
+export interface EarlierJobStats {
   /** The time that a job takes, in milliseconds. */
   readonly averageMs: number;
   /** The batch size per slot that claims had reached. */
@@ -15,15 +15,15 @@ export interface Measured {
 }
 
 /** The slowest of this many round trips counts: enough to see jitter, few enough to forget a hiccup. */
-const RECENT_TRIPS = 8;
+const RECENT_ROUND_TRIPS = 8;
 /** The jobs of about this many full claims count as recent. */
 const RECENT_CLAIMS = 16;
 /** Less time of each slot says too little about the pace. */
-const LEAST_SAMPLE_MS = 100;
+const MIN_PACE_SAMPLE_MS = 100;
 /** A round trip shorter than this share of a batch's work is not worth hiding. */
-const WORTH_HIDING = 1 / 50;
+const CLAIM_AHEAD_SHARE = 1 / 50;
 /** The most quick jobs that end in a row while the clock stands still. Any of them may have computed. */
-const MAX_UNMEASURED_JOBS = 8;
+const MAX_UNTIMED_JOBS = 8;
 
 export interface ClaimOptions {
   /** The number of slots: how many handler calls run at a time. */
@@ -40,37 +40,37 @@ export class ClaimSize {
   readonly #options: ClaimOptions;
   readonly #clockStops: boolean;
   readonly #isDrain: boolean;
-  readonly #rule: AutoPrefetch;
-  readonly #recentTrips: number[] = [];
+  readonly #autoPrefetch: AutoPrefetch;
+  readonly #roundTripsMs: number[] = [];
   #ownAverageMs: number | undefined;
   /** The number and the time of recent jobs. They change more slowly than the rule's average. */
   #recentJobs = 0;
-  #recentMs = 0;
+  #recentWorkMs = 0;
   #roundTripMs: number | undefined;
   #prefetch: number;
-  #lastAsked = 1;
-  #lastGot = 0;
+  #lastClaimAsked = 1;
+  #lastClaimGot = 0;
   /** Jobs per slot since the queue last ran dry, and in the two bursts before that. */
-  #burst = 0;
+  #jobsInBurst = 0;
   #lastBursts: readonly [number, number] = [0, 0];
-  /** Where the clock stops during computation: the times of jobs that ended at `#unmeasuredAt`. */
-  #unmeasured: number[] = [];
-  #unmeasuredAt = 0;
+  /** Where the clock stops during computation: the times of jobs that ended at `#clockStoppedAt`. */
+  #untimedJobs: number[] = [];
+  #clockStoppedAt = 0;
   /** The moving average of the time that the clock hid of a job, in milliseconds. */
-  #hiddenMs: number | undefined;
+  #computeMs: number | undefined;
 
   /** @param clockStops True if the platform's clock stands still while code computes. */
-  constructor(options: ClaimOptions, clockStops: boolean, isDrain: boolean, measured?: Measured) {
+  constructor(options: ClaimOptions, clockStops: boolean, isDrain: boolean, measured?: EarlierJobStats) {
     this.#options = options;
     this.#clockStops = clockStops;
     this.#isDrain = isDrain;
-    this.#rule = new AutoPrefetch(measured?.averageMs, measured?.prefetch, options.autoCeiling);
-    this.#prefetch = this.#rule.current;
+    this.#autoPrefetch = new AutoPrefetch(measured?.averageMs, measured?.prefetch, options.autoCeiling);
+    this.#prefetch = this.#autoPrefetch.current;
   }
 
   /** The moving average of the job time, in milliseconds, including what an earlier drain measured. */
   get averageMs(): number | undefined {
-    return this.#rule.averageMs;
+    return this.#autoPrefetch.averageMs;
   }
 
   /** The same for the jobs of this worker or drain alone. */
@@ -85,7 +85,7 @@ export class ClaimSize {
 
   /** The slowest of the last round trips, in milliseconds. */
   get slowestTripMs(): number | undefined {
-    return this.#recentTrips.length === 0 ? undefined : Math.max(...this.#recentTrips);
+    return this.#roundTripsMs.length === 0 ? undefined : Math.max(...this.#roundTripsMs);
   }
 
   /** The size of the last claim. With `prefetch: "auto"` it is counted per free slot. */
@@ -96,34 +96,34 @@ export class ClaimSize {
   /**
    * True if the last claim brought as many jobs as it asked for. The next one will probably bring some too.
    */
-  get lastFull(): boolean {
-    return this.#lastGot >= this.#lastAsked;
+  get wasLastClaimFull(): boolean {
+    return this.#lastClaimGot >= this.#lastClaimAsked;
   }
 
   /** Returns how many jobs to ask for with this many slots to fill. */
-  wanted(slots: number): number {
+  jobsToClaim(slots: number): number {
     const { prefetch } = this.#options;
-    this.#prefetch = prefetch === "auto" ? this.#rule.size() : prefetch;
+    this.#prefetch = prefetch === "auto" ? this.#autoPrefetch.size() : prefetch;
     return prefetch === "auto" ? this.#prefetch * slots : Math.max(prefetch, slots);
   }
 
   /**
    * Records a claim's reply. The rule counts jobs per slot, so a short claim counts as what each slot got.
    */
-  claimed(asked: number, got: number, slots: number): void {
-    this.#lastAsked = asked;
-    this.#lastGot = got;
+  noteClaim(asked: number, got: number, slots: number): void {
+    this.#lastClaimAsked = asked;
+    this.#lastClaimGot = got;
     const perSlot = Math.ceil(got / slots);
-    this.#burst += perSlot;
+    this.#jobsInBurst += perSlot;
     // The rule only compares its two arguments: a claim is full, or it is short and sets the size.
-    if (got >= asked) return this.#rule.claimed(1, 1);
-    if (this.#burst > 0) this.#lastBursts = [this.#lastBursts[1], this.#burst];
-    this.#burst = 0;
+    if (got >= asked) return this.#autoPrefetch.claimed(1, 1);
+    if (this.#jobsInBurst > 0) this.#lastBursts = [this.#lastBursts[1], this.#jobsInBurst];
+    this.#jobsInBurst = 0;
     // A drain keeps its size, because jobs pile up until the next one. A worker keeps no more than its share
     // of the last two bursts, which leaves the rest to other workers.
-    const { current } = this.#rule;
+    const { current } = this.#autoPrefetch;
     const size = Math.max(perSlot, this.#isDrain ? current : Math.min(current, ...this.#lastBursts));
-    this.#rule.claimed(size + 1, size);
+    this.#autoPrefetch.claimed(size + 1, size);
   }
 
   /**
@@ -132,17 +132,17 @@ export class ClaimSize {
    *
    * @param runningForMs How long the running jobs have been running, added up.
    */
-  aheadInMs(waiting: number, running: number, runningForMs: number): number | undefined {
+  claimAheadInMs(waiting: number, running: number, runningForMs: number): number | undefined {
     const { claimAhead, concurrency } = this.#options;
     const { averageMs, roundTripMs } = this;
     // A drain never claims ahead, because it may end before it gets to those jobs.
     if (this.#isDrain || !claimAhead || averageMs === undefined || roundTripMs === undefined)
       return undefined;
     // After a short claim the queue is probably empty. Claims for one job leave the rest to other workers.
-    if (!this.lastFull || this.#lastAsked < 2) return undefined;
+    if (!this.wasLastClaimFull || this.#lastClaimAsked < 2) return undefined;
     // One batch ahead at most. Otherwise a job that hangs would let its worker take the whole queue.
-    if (waiting >= this.#lastAsked) return undefined;
-    if (roundTripMs < (averageMs * this.#lastAsked * WORTH_HIDING) / concurrency) return undefined;
+    if (waiting >= this.#lastClaimAsked) return undefined;
+    if (roundTripMs < (averageMs * this.#lastClaimAsked * CLAIM_AHEAD_SHARE) / concurrency) return undefined;
     const workMs = Math.max(0, (waiting + running) * averageMs - runningForMs) / concurrency;
     // Whole milliseconds, so that the estimate cannot shrink for ever without becoming 0.
     return Math.max(0, Math.ceil(workMs - roundTripMs * 1.25));
@@ -155,59 +155,59 @@ export class ClaimSize {
    */
   jobsPerSecond(slots: number, runningForMs: number): number {
     // A drain's slots wait for each claim.
-    const claimMs = this.#isDrain ? Math.min(this.#roundTripMs ?? 0, ...this.#recentTrips) : 0;
-    const workMs = this.#recentMs + runningForMs + (claimMs * this.#recentJobs) / this.#prefetch;
+    const claimMs = this.#isDrain ? Math.min(this.#roundTripMs ?? 0, ...this.#roundTripsMs) : 0;
+    const workMs = this.#recentWorkMs + runningForMs + (claimMs * this.#recentJobs) / this.#prefetch;
     const slotMs = workMs / Math.min(slots, this.#options.concurrency);
-    return (1_000 * this.#recentJobs) / Math.max(LEAST_SAMPLE_MS, slotMs);
+    return (1_000 * this.#recentJobs) / Math.max(MIN_PACE_SAMPLE_MS, slotMs);
   }
 
   /** Records how long a request took that the broker answered at once. */
-  tookRoundTrip(ms: number): void {
+  noteRoundTrip(ms: number): void {
     this.#roundTripMs = movingAverage(this.#roundTripMs, ms);
-    this.#recentTrips.push(ms);
-    if (this.#recentTrips.length > RECENT_TRIPS) this.#recentTrips.shift();
+    this.#roundTripsMs.push(ms);
+    if (this.#roundTripsMs.length > RECENT_ROUND_TRIPS) this.#roundTripsMs.shift();
   }
 
   /** Records a job's time. */
-  ran(ms: number, now: number): void {
-    if (!this.#clockStops) return this.#add(ms);
+  noteJobTime(ms: number, now: number): void {
+    if (!this.#clockStops) return this.#addJobTime(ms);
     // If the clock has moved, this job's time includes what it hid of the earlier ones.
-    if (now !== this.#unmeasuredAt) this.clockMoved(0);
-    this.#unmeasuredAt = now;
-    this.#unmeasured.push(ms);
+    if (now !== this.#clockStoppedAt) this.clockMoved(0);
+    this.#clockStoppedAt = now;
+    this.#untimedJobs.push(ms);
   }
 
   /**
    * True if jobs just ended whose time is unknown. On Cloudflare Workers the clock only advances on I/O, so
-   * jobs that compute seem to take 0 ms. Call {@linkcode ClaimSize.clockMoved} after a turn of the event
+   * jobs that compute seem to take 0 ms. Call {@linkcode ClaimSize.clockMoved} after a tick of the event
    * loop.
    */
-  get isUnmeasured(): boolean {
-    return this.#unmeasured.length > 0;
+  get hasUntimedJobs(): boolean {
+    return this.#untimedJobs.length > 0;
   }
 
   /** True if the unmeasured jobs may have kept the event loop busy for too long to start another. */
-  get mayHideBlock(): boolean {
-    const jobs = this.#unmeasured.length;
+  get mayHaveBlocked(): boolean {
+    const jobs = this.#untimedJobs.length;
     if (jobs === 0) return false;
-    return jobs >= MAX_UNMEASURED_JOBS || jobs * (this.#hiddenMs ?? LONGEST_TURN_MS) >= LONGEST_TURN_MS;
+    return jobs >= MAX_UNTIMED_JOBS || jobs * (this.#computeMs ?? MAX_TICK_MS) >= MAX_TICK_MS;
   }
 
   /** Splits the time that the clock had hidden evenly among the jobs that ended meanwhile. */
   clockMoved(byMs: number): void {
-    const jobs = this.#unmeasured;
+    const jobs = this.#untimedJobs;
     if (jobs.length === 0) return;
-    this.#unmeasured = [];
+    this.#untimedJobs = [];
     const hiddenMs = Math.max(0, byMs) / jobs.length;
-    this.#hiddenMs = movingAverage(this.#hiddenMs, hiddenMs);
-    for (const ms of jobs) this.#add(ms + hiddenMs);
+    this.#computeMs = movingAverage(this.#computeMs, hiddenMs);
+    for (const ms of jobs) this.#addJobTime(ms + hiddenMs);
   }
 
-  #add(ms: number): void {
-    this.#rule.ran(ms);
-    const kept = 1 - 1 / (RECENT_CLAIMS * Math.max(this.#options.concurrency, this.#lastAsked));
+  #addJobTime(ms: number): void {
+    this.#autoPrefetch.ran(ms);
+    const kept = 1 - 1 / (RECENT_CLAIMS * Math.max(this.#options.concurrency, this.#lastClaimAsked));
     this.#recentJobs = this.#recentJobs * kept + 1;
-    this.#recentMs = this.#recentMs * kept + ms;
+    this.#recentWorkMs = this.#recentWorkMs * kept + ms;
     this.#ownAverageMs = movingAverage(this.#ownAverageMs, ms);
   }
 }

@@ -1,21 +1,21 @@
 /**
  * The rules of the consume loop, in order of precedence. `decide` reads a queue's state and returns the next
- * action. It changes nothing but `attentionAt`, a cache, and the size of claims, which grows when one is
+ * action. It changes nothing but `nextDeadlineAt`, a cache, and the size of claims, which grows when one is
  * planned. The `Loop` has the action performed and asks again, until the answer is to wait.
  *
- * The rules about `aloneLine` are for last chances (last_chances.ts). The line is usually empty.
+ * The rules about `isolatedQueues` are for last chances (last_chances.ts). That list is usually empty.
  *
  * @module
  */
 
 import { limitsRunning } from "../port/rules.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
-import { isAlone, isDoneAlone, othersTurnEndsAt, owesTurn } from "./last_chances.ts";
+import { canEndIsolation, isOnlyHeldJob, owesTimeSlice, timeSlicesEndAt } from "./last_chances.ts";
 import { ABORT_SHARE, claimWaitMs, LATE_RENEWAL_SHARE } from "./lease_times.ts";
 import { MAX_WAIT_FOR_SLOT_MS } from "./prefetch.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Claim, HandlerCall, HeldJob, Lease, Request } from "./records.ts";
-import { hasSendable, sendable } from "./requests.ts";
+import { hasSendable, sendableVerdicts } from "./requests.ts";
 import { AT_ONCE, NEVER } from "./times.ts";
 
 export type Action<Call = never> =
@@ -44,9 +44,9 @@ export type Action<Call = never> =
   /** Give up the lease of a claim that got no reply. */
   | { readonly kind: "abandon"; readonly leaseId: string }
   /** The queue no longer needs the worker to itself. */
-  | { readonly kind: "leaveAloneLine" }
-  /** Last chances have had the worker for a while. Give the other queues a turn. */
-  | { readonly kind: "giveTurn" }
+  | { readonly kind: "endIsolation" }
+  /** Last chances have had the worker for a while. Give the other queues a time slice. */
+  | { readonly kind: "giveTimeSlice" }
   /** Ask the host of a lasting drain for new limits. */
   | { readonly kind: "renewLimits" }
   /** The drain claims and starts no more jobs of this queue. Those that wait are released next. */
@@ -59,9 +59,9 @@ const YIELD: Action = Object.freeze({ kind: "yield" });
 const SEND: Action = Object.freeze({ kind: "send" });
 
 /** Verdicts wait this long for the reply to a claim that will probably bring jobs, in milliseconds. */
-const SOON_MS = 5;
+const LINGER_MS = 5;
 /** But only this many. More would keep the broker busy later. */
-const FEW_VERDICTS = 64;
+const MAX_LINGERING = 64;
 
 /**
  * Returns the next action for a queue. The rules are tried in order, and the first one that applies counts.
@@ -76,35 +76,35 @@ export function decide<Call extends HandlerCall>(
   // Nothing is sent to a broker that refused the worker.
   if (queue.isRefused) return { kind: "wait", until: NEVER };
   // Code kept the event loop busy. Replies may have arrived that nobody has read.
-  if (queue.worker.blocks.needsTurn(now)) return YIELD;
-  // Some clocks show that only after a turn of the event loop.
-  if (queue.takesJobs && queue.claimSize.mayHideBlock) return YIELD;
+  if (queue.worker.eventLoop.mustYield(now)) return YIELD;
+  // Some clocks show that only after a tick of the event loop.
+  if (queue.takesJobs && queue.claimSize.mayHaveBlocked) return YIELD;
 
   // Deadlines come first, so the other rules need not check them.
   const inHand =
     planOverdue(queue, now) ??
     planRelease(queue) ??
-    planUnsticking(queue, now) ??
+    planStuckRelease(queue, now) ??
     planStart(queue, now) ??
     planEndOfClaimWait(queue);
   if (inHand !== undefined) return inHand;
-  if (queue.worker.aloneLine.length > 0 && isDoneAlone(queue)) return { kind: "leaveAloneLine" };
-  if (queue.worker.aloneLine.length > 0 && owesTurn(queue)) return { kind: "giveTurn" };
+  if (queue.worker.isolatedQueues.length > 0 && canEndIsolation(queue)) return { kind: "endIsolation" };
+  if (queue.worker.isolatedQueues.length > 0 && owesTimeSlice(queue)) return { kind: "giveTimeSlice" };
   // A drain ends when claims find its queues empty, and it neither holds a job nor waits for one.
   if (queue.foundEmpty && queue.takesJobs && queue.holdsNoLease && !queue.worker.hasWork)
     return { kind: "stopTaking", why: queue.upkeep?.isCutShort ? "requests" : "empty" };
 
   const claimAt = nextClaimAt(queue, now, pollAt);
   // A claim depends on how long the last jobs took. While all slots are busy, their successors show that.
-  if (queue.takesJobs && queue.claimSize.isUnmeasured && (claimAt <= now || queue.freeSlots > 0))
+  if (queue.takesJobs && queue.claimSize.hasUntimedJobs && (claimAt <= now || queue.freeSlots > 0))
     return YIELD;
   const next = claimAt <= now ? planClaim(queue, now) : undefined;
   if (next !== undefined) return next;
-  const settleAt = verdictsAt(queue);
+  const settleAt = verdictsDueAt(queue);
   if (settleAt <= now) return planSettle(queue);
-  const saveAt = savesAt(queue);
-  if (saveAt <= now) return queue.canAfford("work") ? SEND : planEndForRequests(queue);
-  const abandonAt = abandonsAt(queue);
+  const saveAt = savesDueAt(queue);
+  if (saveAt <= now) return queue.canAfford("work") ? SEND : planOutOfRequests(queue);
+  const abandonAt = abandonDueAt(queue);
   if (abandonAt <= now && queue.failedClaim) return { kind: "abandon", leaseId: queue.failedClaim.leaseId };
   // A claim that is due but has no room waits for something to happen.
   const fullAt = queue.isFillingBatch(now) ? queue.batchWaitsUntil : NEVER;
@@ -114,8 +114,8 @@ export function decide<Call extends HandlerCall>(
     saveAt,
     abandonAt,
     fullAt,
-    stuckAt(queue),
-    queue.attentionAt,
+    slotWaitEndsAt(queue),
+    queue.nextDeadlineAt,
     queue.worker.budget?.recheckAt(queue, now) ?? NEVER,
   );
   return { kind: "wait", until };
@@ -128,7 +128,7 @@ function planOverdue<Call extends HandlerCall>(
   queue: QueueState<Call>,
   now: number,
 ): Action<Call> | undefined {
-  if (now < queue.attentionAt) return undefined;
+  if (now < queue.nextDeadlineAt) return undefined;
   const { worker, limits } = queue;
   const canRenew = queue.canAfford("renewal");
   const lateShare = !canRenew ? ABORT_SHARE : worker.budget?.renewsLate(queue, now) ? LATE_RENEWAL_SHARE : 0;
@@ -136,15 +136,15 @@ function planOverdue<Call extends HandlerCall>(
   for (const lease of queue.leases) {
     if (lease.deadline <= now) return { kind: "loseLease", lease };
     // Once verdicts for all of its jobs are in flight, a lease is about to end. It needs no renewal.
-    const dueAt = lease.settling < lease.open ? lease.renewAt : NEVER;
+    const dueAt = lease.settlingJobs < lease.openJobs ? lease.renewAt : NEVER;
     const renewAt = Math.max(dueAt, lease.sentAt + limits.leaseMs * lateShare);
-    if (renewAt <= now && !canRenew) return planEndForRequests(queue, lease);
+    if (renewAt <= now && !canRenew) return planOutOfRequests(queue, lease);
     next = Math.min(next, lease.deadline, renewAt);
   }
   if (next <= now) {
     // Where the request can carry verdicts too, it does: they may end the lease.
     const hasVerdicts = !queue.hasVerdictsInFlight && hasSendable(queue);
-    return queue.can.exchanges && now >= resumesAt(queue) && hasVerdicts ? SEND : { kind: "renew" };
+    return queue.can.exchange && now >= backoffEndsAt(queue) && hasVerdicts ? SEND : { kind: "renew" };
   }
   for (const request of queue.requests) {
     if (request.deadline <= now) return { kind: "giveUpRequest", request };
@@ -156,12 +156,12 @@ function planOverdue<Call extends HandlerCall>(
       next = Math.min(next, call.timeoutAt);
     }
   }
-  queue.attentionAt = next;
+  queue.nextDeadlineAt = next;
   return undefined;
 }
 
 /** Ends a drain that has no request left for its jobs. It takes no more, then aborts their handlers. */
-function planEndForRequests(queue: QueueState, expiring?: Lease): Action {
+function planOutOfRequests(queue: QueueState, expiring?: Lease): Action {
   return queue.takesJobs ? { kind: "stopTaking", why: "requests" } : { kind: "interrupt", expiring };
 }
 
@@ -176,10 +176,10 @@ function waitsToRetry(queue: QueueState): boolean {
 }
 
 /** Returns when the pause after a failure ends. It grows if a drain uses up its requests meanwhile. */
-function resumesAt(queue: QueueState): number {
-  const { pausedUntil, failures, failedAt, worker } = queue;
-  if (failures === 0 || worker.budget === undefined || worker.phase !== "running") return pausedUntil;
-  return Math.max(pausedUntil, failedAt + Math.floor(worker.budget.leastPauseMs(queue, failedAt)));
+function backoffEndsAt(queue: QueueState): number {
+  const { backoffUntil, failures, failedAt, worker } = queue;
+  if (failures === 0 || worker.budget === undefined || worker.phase !== "running") return backoffUntil;
+  return Math.max(backoffUntil, failedAt + Math.floor(worker.budget.minBackoffMs(queue, failedAt)));
 }
 
 // --- jobs in hand ---
@@ -188,10 +188,10 @@ function resumesAt(queue: QueueState): number {
 function planRelease(queue: QueueState): Action | undefined {
   const { worker, waiting, lastChances } = queue;
   if (waiting.length === 0 && lastChances.length === 0) return undefined;
-  const [alone] = worker.aloneLine;
-  const isOthersTurn = alone !== undefined && alone !== queue && alone.lastChances.length > 0;
+  const [alone] = worker.isolatedQueues;
+  const isOtherIsolated = alone !== undefined && alone !== queue && alone.lastChances.length > 0;
   let jobs: readonly HeldJob[];
-  if (!queue.takesJobs || isOthersTurn) jobs = [...waiting, ...lastChances];
+  if (!queue.takesJobs || isOtherIsolated) jobs = [...waiting, ...lastChances];
   // A drain runs them first, because a platform that kills drains does so near their end.
   else if (worker.isDrain && alone === queue && worker.running === 0 && lastChances.length > 0)
     jobs = [...lastChances.slice(1), ...waiting];
@@ -203,15 +203,15 @@ function planRelease(queue: QueueState): Action | undefined {
 }
 
 /** Releases the jobs that have waited too long and get no slot now, so that other workers can run them. */
-function planUnsticking(queue: QueueState, now: number): Action | undefined {
-  if (now < stuckAt(queue)) return undefined;
+function planStuckRelease(queue: QueueState, now: number): Action | undefined {
+  if (now < slotWaitEndsAt(queue)) return undefined;
   // All that follow go too. Otherwise they would overtake these.
   const jobs = queue.waiting.slice(queue.freeSlots * queue.options.batchSize);
   return { kind: "release", jobs, areStuck: true };
 }
 
 /** Returns when the first job without a slot has waited too long. A fixed `prefetch` lets jobs wait. */
-function stuckAt({ waiting, options, freeSlots }: QueueState): number {
+function slotWaitEndsAt({ waiting, options, freeSlots }: QueueState): number {
   // A handler of batches claims one by default, and the next one ahead.
   const isEstimated =
     options.prefetch === "auto" || (options.batchSize > 1 && options.prefetch === options.batchSize);
@@ -221,7 +221,7 @@ function stuckAt({ waiting, options, freeSlots }: QueueState): number {
 
 /** Starts the next jobs. If a drain's budget has no room for them, it takes no more jobs of the queue. */
 function planStart(queue: QueueState, now: number): Action | undefined {
-  const jobs = startable(queue, now);
+  const jobs = startableJobs(queue, now);
   if (jobs === undefined) return undefined;
   const room = queue.worker.budget?.roomToStart(queue, jobs, now) ?? jobs.length;
   if (room === "renewLimits") return { kind: room };
@@ -230,18 +230,18 @@ function planStart(queue: QueueState, now: number): Action | undefined {
 }
 
 /** Returns the jobs for the next call of a handler, or undefined if none may start now. */
-function startable(queue: QueueState, now: number): readonly HeldJob[] | undefined {
+function startableJobs(queue: QueueState, now: number): readonly HeldJob[] | undefined {
   const { worker, waiting, lastChances } = queue;
   const [lastChance] = lastChances;
-  if (lastChance !== undefined) return isAlone(lastChance, worker) ? [lastChance] : undefined;
+  if (lastChance !== undefined) return isOnlyHeldJob(lastChance, worker) ? [lastChance] : undefined;
   const [next] = waiting;
   if (next === undefined || queue.freeSlots === 0 || worker.idleLastChances > 0) return undefined;
   if (queue.isFillingBatch(now)) return undefined;
   // Another worker may have the job.
-  if (next.lease.isLate) return undefined;
+  if (next.lease.mayBeExpired) return undefined;
   // Handlers that compute keep verdicts and renewals from being sent. So these are sent first, by the rules
   // for claims and verdicts, and their replies are awaited.
-  if (verdictsAt(queue) <= now) return undefined;
+  if (verdictsDueAt(queue) <= now) return undefined;
   const isAwaited = ({ verdicts, renew }: Request) => verdicts.length > 0 || renew.length > 0;
   if (worker.isComputing && queue.requests.some(isAwaited)) return undefined;
   return waiting.slice(0, queue.options.batchSize);
@@ -251,7 +251,7 @@ function startable(queue: QueueState, now: number): readonly HeldJob[] | undefin
 
 /** Ends a claim's wait at the broker when the worker stops, or when a queue needs the worker to itself. */
 function planEndOfClaimWait({ worker, unansweredClaim }: QueueState): Action | undefined {
-  const isOver = worker.phase !== "running" || worker.aloneLine.length > 0;
+  const isOver = worker.phase !== "running" || worker.isolatedQueues.length > 0;
   return isOver && unansweredClaim?.isWaiting === true
     ? { kind: "endClaimWait", claim: unansweredClaim }
     : undefined;
@@ -264,20 +264,20 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
   // A drain saves a request if its claim finds the jobs that upkeep is adding.
   if (worker.isDrain && queue.upkeep?.isBusy) return NEVER;
   // A claim would take back the jobs of a lease that expired while the event loop was blocked.
-  if (queue.leases.some((lease) => lease.isLate)) return NEVER;
-  if (now < resumesAt(queue)) return resumesAt(queue);
+  if (queue.leases.some((lease) => lease.mayBeExpired)) return NEVER;
+  if (now < backoffEndsAt(queue)) return backoffEndsAt(queue);
   if (queue.failedClaim !== undefined) return waitsToRetry(queue) ? NEVER : AT_ONCE;
-  if (queue.wasStuck && mayOvertakeVerdicts(queue)) return NEVER;
-  if (worker.aloneLine.length > 0 && now >= queue.turnEndsAt)
-    return worker.aloneLine[0] === queue && worker.holdsNoLease ? othersTurnEndsAt(worker) : NEVER;
+  if (queue.lackedSlots && mayOvertakeVerdicts(queue)) return NEVER;
+  if (worker.isolatedQueues.length > 0 && now >= queue.timeSliceEndsAt)
+    return worker.isolatedQueues[0] === queue && worker.holdsNoLease ? timeSlicesEndAt(worker) : NEVER;
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
-    if (queue.wasStuck) return NEVER;
-    const inMs = queue.claimSize.aheadInMs(waiting.length, queue.calls.size, queue.runningForMs(now));
+    if (queue.lackedSlots) return NEVER;
+    const inMs = queue.claimSize.claimAheadInMs(waiting.length, queue.calls.size, queue.runningForMs(now));
     return inMs === undefined ? NEVER : now + inMs;
   }
   // Verdicts are about to be sent, and one request can do both.
   const comesLater = queue.lateClaimAt !== NEVER && !queue.wasEmpty;
-  if (queue.can.exchanges && !comesLater && verdictsAt(queue) <= now) return AT_ONCE;
+  if (queue.can.exchange && !comesLater && verdictsDueAt(queue) <= now) return AT_ONCE;
   // A drain claims again when all is done, until the queue is empty.
   if (worker.isDrain && queue.holdsNoLease && !queue.foundEmpty) return AT_ONCE;
   // The late claim has to see what those verdicts change.
@@ -288,7 +288,8 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
 /** True if a claim could reach the broker before the verdicts, and so take newer jobs than those released. */
 function mayOvertakeVerdicts(queue: QueueState): boolean {
   return (
-    queue.hasVerdictsInFlight || queue.verdicts.length > (queue.can.exchanges ? sendable(queue).length : 0)
+    queue.hasVerdictsInFlight ||
+    queue.verdicts.length > (queue.can.exchange ? sendableVerdicts(queue).length : 0)
   );
 }
 
@@ -302,10 +303,10 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
       ? { kind: "send", claim: failedClaim }
       : { kind: "stopTaking", why: "requests" };
   }
-  const isForLastChance = worker.aloneLine[0] === queue;
+  const isForLastChance = worker.isolatedQueues[0] === queue;
 
   // Verdicts that are sent with the claim make room for new jobs.
-  const leaving = sendable(queue);
+  const leaving = sendableVerdicts(queue);
   const held = queue.heldCount - leaving.length;
   const heldBytes = leaving.reduce((sum, { delivery }) => sum - delivery.body.length, queue.heldBytes);
   if (held > 0 && heldBytes >= queue.maxBytes) return undefined;
@@ -314,24 +315,24 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   const slots = budget?.slotsToFill(queue, free, now) ?? free;
   if (slots === 0) return undefined;
   // One slow job would shrink the claims to one job. A drain has too few requests to let them grow again.
-  const wantedHere = isForLastChance ? 1 : queue.toRetake || claimSize.wanted(slots);
+  const wantedHere = isForLastChance ? 1 : queue.jobsToReclaim || claimSize.jobsToClaim(slots);
   const missing = queue.isFillingBatch(now) ? Math.max(1, wantedHere - queue.waiting.length) : wantedHere;
   const wanted = Math.min(missing, limits.maxBatch, limits.maxInFlight - held);
   if (wanted < 1) return undefined;
-  const max = budget === undefined ? wanted : budget.roomFor(queue, wanted, now);
+  const max = budget === undefined ? wanted : budget.roomToClaim(queue, wanted, now);
   if (max === "renewLimits") return { kind: max };
   // Other jobs in hand may take less than planned, which leaves room for this claim.
   if (typeof max === "string") {
-    const why = queue.foundEmpty && !budget?.waitsFor(queue) ? "empty" : max;
+    const why = queue.foundEmpty && !budget?.awaitsDueJob(queue) ? "empty" : max;
     return worker.holdsNoLease ? { kind: "stopTaking", why } : undefined;
   }
   if (max === 0) return undefined;
   const waitMs =
-    can.waits && !worker.isDrain && worker.aloneLine.length === 0
+    can.longPoll && !worker.isDrain && worker.isolatedQueues.length === 0
       ? claimWaitMs(limits.leaseMs, queue.options.renew)
       : 0;
   const maxBytes = Math.max(1, queue.maxBytes - heldBytes);
-  const jobsPerSecond = paceAfter(queue, max, slots, now);
+  const jobsPerSecond = paceAfterClaim(queue, max, slots, now);
   return {
     kind: "send",
     claim: { max, maxBytes, slots, waitMs, jobsPerSecond, isWaiting: waitMs > 0, isResent: false },
@@ -339,20 +340,20 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
 }
 
 /** Returns how many jobs the queue can take in the second after a claim of `max`. */
-function paceAfter(queue: QueueState, max: number, slots: number, now: number): number {
+function paceAfterClaim(queue: QueueState, max: number, slots: number, now: number): number {
   const { budget } = queue.worker;
   const pace = queue.claimSize.jobsPerSecond(queue.calls.size + slots, queue.runningForMs(now));
   if (budget?.kind !== "bounded" || queue.hadKeys === false || pace < 1) return pace;
-  const room = budget.roomFor(queue, max + Math.floor(pace), now);
+  const room = budget.roomToClaim(queue, max + Math.floor(pace), now);
   return typeof room === "number" ? Math.max(0, room - max) : 0;
 }
 
 /** Returns when to give up a claim that got no reply. It may hold jobs that no worker knows of. */
-function abandonsAt(queue: QueueState): number {
+function abandonDueAt(queue: QueueState): number {
   const isLeft = !queue.takesJobs && queue.failedClaim !== undefined && queue.requests.length === 0;
   // Until a drain stops, its other queues wait for this claim.
-  const matters = queue.can.abandons || queue.worker.phase === "running";
-  return isLeft && matters && !waitsToRetry(queue) ? resumesAt(queue) : NEVER;
+  const matters = queue.can.abandon || queue.worker.phase === "running";
+  return isLeft && matters && !waitsToRetry(queue) ? backoffEndsAt(queue) : NEVER;
 }
 
 // --- verdicts ---
@@ -365,15 +366,15 @@ function abandonsAt(queue: QueueState): number {
  * While other jobs run, an ack waits for at most `settleWithinMs`. When nothing else is in hand, it is sent
  * at once.
  */
-function verdictsAt(queue: QueueState): number {
+function verdictsDueAt(queue: QueueState): number {
   const [oldest] = queue.verdicts;
   if (oldest === undefined || queue.hasVerdictsInFlight || !hasSendable(queue) || waitsToRetry(queue))
     return NEVER;
-  return Math.max(resumesAt(queue), patientUntil(queue, oldest.since));
+  return Math.max(backoffEndsAt(queue), verdictsWaitUntil(queue, oldest.decidedAt));
 }
 
 /** Returns until when verdicts wait for others, or for a claim that takes them along. */
-function patientUntil(queue: QueueState, since: number): number {
+function verdictsWaitUntil(queue: QueueState, since: number): number {
   const { worker, can, claimSize, options } = queue;
   const { budget, phase } = worker;
   const isBusy = queue.calls.size > 0 || queue.waiting.length > 0;
@@ -385,24 +386,24 @@ function patientUntil(queue: QueueState, since: number): number {
   }
   if (phase !== "running" || !comesMore || worker.idleLastChances > 0) return AT_ONCE;
   // Under a limit, a free slot may get its next job only after these verdicts. No claim can take them along.
-  if (!can.exchanges && queue.freeSlots > 0 && limitsRunning(options.settings.rules))
-    return since + Math.min(SOON_MS, options.settleWithinMs);
-  if (isBusy || can.exchanges) return since + options.settleWithinMs;
+  if (!can.exchange && queue.freeSlots > 0 && limitsRunning(options.settings.rules))
+    return since + Math.min(LINGER_MS, options.settleWithinMs);
+  if (isBusy || can.exchange) return since + options.settleWithinMs;
   // The claim in flight may wait at the broker for long. After a full claim, its reply probably comes soon.
-  return claimSize.lastFull && queue.verdicts.length <= FEW_VERDICTS ? since + SOON_MS : AT_ONCE;
+  return claimSize.wasLastClaimFull && queue.verdicts.length <= MAX_LINGERING ? since + LINGER_MS : AT_ONCE;
 }
 
 /**
  * Returns when to send what running jobs want to save. Usually another request takes it along before that.
  */
-function savesAt(queue: QueueState): number {
+function savesDueAt(queue: QueueState): number {
   const { saves, isSaving } = queue;
   if (saves.size === 0 || isSaving) return NEVER;
   // A drain does not end for a save that no job awaits. Without a request to spare, the verdict takes it.
   const isShort = isShortOfRequests(queue);
   let next = NEVER;
   for (const [job, dueAt] of saves) if (!isShort || job.awaitsSave) next = Math.min(next, dueAt);
-  return Math.max(resumesAt(queue), next);
+  return Math.max(backoffEndsAt(queue), next);
 }
 
 /** Sends the verdicts. If a drain has no request left for them, it drops them. */

@@ -23,7 +23,7 @@ import { RateChecks } from "./rate_checks.ts";
 import { NEVER } from "./times.ts";
 import type { BudgetView } from "./views.ts";
 
-/** Work of a drain beyond its open queues, such as queues that wait for their turn. */
+/** Work of a drain beyond its open queues, such as queues that wait to be opened. */
 interface OtherWork {
   /** True if none is in flight or planned. */
   readonly isDone: boolean;
@@ -68,7 +68,7 @@ export function prepareDrain(
 class Drain {
   /** The broker's error, if that has ended the drain. */
   failure: Error | undefined;
-  readonly #rates: RateChecks;
+  readonly #rateChecks: RateChecks;
   readonly #loop: Loop;
   readonly #budget: DrainBudget;
   readonly #platform: Platform;
@@ -78,20 +78,21 @@ class Drain {
     this.#loop = loop;
     this.#budget = budget;
     this.#platform = platform;
-    this.#rates = new RateChecks(loop, budget);
+    this.#rateChecks = new RateChecks(loop, budget);
     this.#outage = new Outage(budget.queues);
     budget.connections.onFreed = loop.changed;
   }
 
   /** Call with the events of all queues. */
-  readonly hear = (event: LoopEvent): void => {
-    if (event.type === "claimed") this.#outage.answered(event.got > 0);
+  readonly noteEvent = (event: LoopEvent): void => {
+    if (event.type === "claimed") this.#outage.noteReply(event.got > 0);
     if (event.type === "refused") this.failure ??= event.error;
     if (event.type !== "brokerError") return;
-    if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.requests.hitLimit(true);
+    if (this.#platform.requestMeter?.isLimitError(event.error))
+      return this.#budget.requests.noteLimitHit(true);
     if (event.retryInMs === undefined) return;
     this.#budget.noteError();
-    if (this.#outage.failed(event.error, this.#platform.now()) && !this.#loop.state.mustGoOn)
+    if (this.#outage.noteFailure(event.error, this.#platform.now()) && !this.#loop.state.mustOutlastOutage)
       this.failure ??= event.error;
   };
 
@@ -123,7 +124,7 @@ class Drain {
       while (!isCutOff() && platform.now() < budget.time.workEndsAt) {
         const until = other.staysUntil();
         if (until === undefined) break;
-        await loop.until(Math.min(until, budget.time.workEndsAt), () => isCutOff() || !isOver());
+        await loop.waitUntil(Math.min(until, budget.time.workEndsAt), () => isCutOff() || !isOver());
         lateMs = await this.#untilWorkEnds(other, isOver);
       }
       const isOutOfTime = this.failure === undefined ? !isOver() : await this.#letHandlersFinish(signal);
@@ -153,7 +154,7 @@ class Drain {
     const loop = this.#loop;
     const isDone = (): boolean => signal?.aborted === true || !this.#budget.queues.some(runsLeasedJob);
     loop.beginStop(NEVER);
-    await loop.until(this.#budget.time.workEndsAt, isDone);
+    await loop.waitUntil(this.#budget.time.workEndsAt, isDone);
     return !isDone();
   }
 
@@ -163,18 +164,18 @@ class Drain {
    */
   async #untilWorkEnds(other: OtherWork, isOver: () => boolean): Promise<number> {
     const [loop, budget, platform] = [this.#loop, this.#budget, this.#platform];
-    const rates = this.#rates;
+    const rates = this.#rateChecks;
     for (;;) {
       const { workEndsAt } = budget.time;
       const { dueAt } = other;
-      await loop.until(
+      await loop.waitUntil(
         Math.min(workEndsAt, dueAt),
         () => isOver() || other.dueAt !== dueAt || rates.areDue || budget.time.workEndsAt !== workEndsAt,
       );
       const lateMs = Math.max(0, platform.now() - workEndsAt);
       if (isOver() || platform.now() >= budget.time.workEndsAt) return lateMs;
       other.advance();
-      rates.ask();
+      rates.askBroker();
     }
   }
 }

@@ -15,13 +15,13 @@ export const LATE_RENEWAL_SHARE = 3 / 4;
  * Without a request for that, it aborts the handlers after this share, and gives their jobs back after that.
  */
 export const ABORT_SHARE = 0.85;
-export const GIVE_BACK_SHARE = 0.9;
+export const RELEASE_SHARE = 0.9;
 
 /** How long after a failed renewal the next one is sent, in milliseconds. */
 const RENEWAL_RETRY_MS = 1_000;
 
 /** The longest time that a claim may wait at the broker, in milliseconds. */
-const LONGEST_WAIT_MS = 20_000;
+const MAX_CLAIM_WAIT_MS = 20_000;
 
 /**
  * Returns how much earlier than the broker the worker gives a lease up. This leaves room for late timers and
@@ -40,12 +40,12 @@ export function leaseDeadline(sentAt: number, leaseMs: number): number {
 }
 
 /** Returns when to renew a lease that was claimed or last renewed by a request sent at `sentAt`. */
-export function renewalDue(sentAt: number, leaseMs: number): number {
+export function renewalDueAt(sentAt: number, leaseMs: number): number {
   return sentAt + leaseMs * FIRST_RENEWAL_SHARE;
 }
 
 /** True if a lease is old enough to be renewed by a request that is sent anyway. */
-export function renewalWorthwhile(now: number, sentAt: number, leaseMs: number): boolean {
+export function isWorthRenewing(now: number, sentAt: number, leaseMs: number): boolean {
   return now - sentAt >= (leaseMs * FIRST_RENEWAL_SHARE) / 2;
 }
 
@@ -60,5 +60,5 @@ export function renewalRetryAt(now: number, leaseMs: number, deadline: number): 
  * sent, so a longer wait would use it up.
  */
 export function claimWaitMs(leaseMs: number, isRenewed = true): number {
-  return Math.min(LONGEST_WAIT_MS, Math.floor(leaseMs * (isRenewed ? FIRST_RENEWAL_SHARE : 0.1)));
+  return Math.min(MAX_CLAIM_WAIT_MS, Math.floor(leaseMs * (isRenewed ? FIRST_RENEWAL_SHARE : 0.1)));
 }

@@ -14,7 +14,7 @@
  * 4. **Renewal.** `planOverdue` renews the lease after a third of its time (lease_times.ts). If the lease is
  *    lost all the same, its handlers are aborted, and the broker delivers its jobs again.
  * 5. **Verdict.** The handler ends, and the runner adds an ack, a retry or a dead letter to the state.
- *    `verdictsAt` lets it wait for the next claim, so that one request does both.
+ *    `verdictsDueAt` lets it wait for the next claim, so that one request does both.
  * 6. **Settled.** The broker confirms the verdict, and `QueueConsumer.#settled` forgets the job. The lease
  *    ends with its last job.
  *
@@ -42,11 +42,11 @@ import type { BudgetView, CallView, QueueView, WorkerView } from "./views.ts";
 import { WorkerState } from "./worker_state.ts";
 
 /** How soon after an action the loop checks whether the event loop was blocked, in milliseconds. */
-const CHECK_MS = 10;
+const BLOCK_CHECK_MS = 10;
 /** The time between those checks while handlers run and the loop is idle, in milliseconds. */
-const IDLE_CHECK_MS = 1_000;
+const IDLE_BLOCK_CHECK_MS = 1_000;
 /** The most that rounding can change a time on a large clock, in milliseconds. */
-const ROUNDING_MS = 0.001;
+const CLOCK_ROUNDING_MS = 0.001;
 const CLOSE_WAIT_MS = 1_000;
 
 /** How long each part of a stop may take, in milliseconds. */
@@ -80,14 +80,14 @@ export class Loop {
   readonly #platform: Platform;
   readonly #consumers: QueueConsumer[] = [];
   /** The consumers in the order in which they act. */
-  #inTurn: readonly QueueConsumer[] = [];
+  #roundRobin: readonly QueueConsumer[] = [];
   #cancelTimer: CancelTimer | undefined;
-  #firesAt = NEVER;
+  #timerDueAt = NEVER;
   readonly #waiters = new Set<() => void>();
   /** True while the queues act. */
-  #isPassing = false;
+  #isActing = false;
   /** True if the state has changed since the queues were last asked for their next action. */
-  #isStale = false;
+  #hasStateChanged = false;
   /** Set while the loop pauses, so that the runtime can do I/O and fire timers. */
   #cancelYield: CancelTimer | undefined;
   #isClosed = false;
@@ -123,11 +123,11 @@ export class Loop {
         budget && fromMemo(queue.memo),
       ),
       // A claim that waits at the broker would delay the verdicts that are sent with it.
-      exchanges: supports(broker, "exchange") && !waits,
-      waits,
-      abandons: offers(queue, "abandon"),
-      fenced: supports(broker, "fenced"),
-      saves: supports(broker, "save"),
+      exchange: supports(broker, "exchange") && !waits,
+      longPoll: waits,
+      abandon: offers(queue, "abandon"),
+      renewExpired: supports(broker, "fenced"),
+      save: supports(broker, "save"),
       maxBytes,
     });
     budget?.add(state, queue.memo);
@@ -146,7 +146,7 @@ export class Loop {
     });
     this.#brokerQueues.push(queue);
     this.#consumers.push(consumer);
-    this.#inTurn = this.#consumers;
+    this.#roundRobin = this.#consumers;
     return consumer;
   }
 
@@ -168,7 +168,7 @@ export class Loop {
    * Waits until the condition holds, or until the time `at`. Returns the milliseconds by which a busy handler
    * made the wait overshoot `at`.
    */
-  async until(at: number, condition: () => boolean): Promise<number> {
+  async waitUntil(at: number, condition: () => boolean): Promise<number> {
     const platform = this.#platform;
     const ms = at - platform.now();
     if (ms > 0 && !condition()) {
@@ -195,14 +195,14 @@ export class Loop {
    */
   readonly changed = (now?: number): void => {
     if (this.#isClosed || this.#cancelYield !== undefined) return;
-    this.#isStale = true;
+    this.#hasStateChanged = true;
     // A handler or a listener made the change during a pass. That pass goes on until nothing is stale.
-    if (this.#isPassing) return;
-    this.#isPassing = true;
+    if (this.#isActing) return;
+    this.#isActing = true;
     try {
       outsideHandlers(this.#platform, () => this.#performActions(now ?? this.#platform.now()));
     } finally {
-      this.#isPassing = false;
+      this.#isActing = false;
     }
     if (this.#waiters.size > 0) for (const check of [...this.#waiters]) check();
   };
@@ -210,20 +210,20 @@ export class Loop {
   /** Performs what `decide` returns for each queue, then sets the timer for the next pass. */
   #performActions(startedAt: number): void {
     const state = this.#state;
-    state.blocks.acts(startedAt);
+    state.eventLoop.noteBusy(startedAt);
     state.noticeBlock(startedAt);
     let now = startedAt;
     let next = NEVER;
     let hasActed = false;
-    while (this.#isStale) {
-      this.#isStale = false;
+    while (this.#hasStateChanged) {
+      this.#hasStateChanged = false;
       next = NEVER;
-      for (const consumer of this.#inTurn) {
+      for (const consumer of this.#roundRobin) {
         let action = decide(consumer.state, now);
         while (action.kind !== "wait") {
           if (action.kind === "yield") {
             // The other queues act first next time. Otherwise handlers that compute would hold them up.
-            this.#inTurn = [...this.#inTurn.filter((other) => other !== consumer), consumer];
+            this.#roundRobin = [...this.#roundRobin.filter((other) => other !== consumer), consumer];
             return this.#yield(now);
           }
           now = consumer.perform(action, now);
@@ -233,27 +233,27 @@ export class Loop {
         next = Math.min(next, action.until);
       }
     }
-    const checkMs = hasActed ? CHECK_MS : this.running > 0 ? IDLE_CHECK_MS : NEVER;
+    const checkMs = hasActed ? BLOCK_CHECK_MS : this.running > 0 ? IDLE_BLOCK_CHECK_MS : NEVER;
     this.#wakeAt(Math.min(next, now + checkMs));
-    state.blocks.waits(this.#firesAt);
+    state.eventLoop.noteSleep(this.#timerDueAt);
   }
 
   /** Sets the timer. One that fires earlier stays, because a needless pass costs less than a new timer. */
   #wakeAt(at: number): void {
-    if (at >= this.#firesAt) return;
+    if (at >= this.#timerDueAt) return;
     this.#stopTimer();
-    this.#firesAt = at;
+    this.#timerDueAt = at;
     this.#cancelTimer = this.#platform.setTimer(Math.max(0, at - this.#platform.now()), () => {
-      this.#firesAt = NEVER;
+      this.#timerDueAt = NEVER;
       const now = this.#platform.now();
       // Rounding may make the timer fire a little early. Without this, the loop would set it again and again.
-      this.changed(at - now < ROUNDING_MS ? Math.max(at, now) : now);
+      this.changed(at - now < CLOCK_ROUNDING_MS ? Math.max(at, now) : now);
     });
   }
 
   #stopTimer(): void {
     this.#cancelTimer?.();
-    this.#firesAt = NEVER;
+    this.#timerDueAt = NEVER;
   }
 
   /** Lets the event loop send, receive and fire timers, then goes on. */
@@ -265,9 +265,9 @@ export class Loop {
       this.#cancelYield = undefined;
       const movedTo = this.#platform.now();
       // More handlers may have computed before this timer fired.
-      state.blocks.waits(now);
+      state.eventLoop.noteSleep(now);
       state.noticeBlock(movedTo);
-      state.blocks.hadTurn();
+      state.eventLoop.noteYield();
       for (const { claimSize } of state.queues) claimSize.clockMoved(movedTo - now);
       this.changed(movedTo);
     });
@@ -285,7 +285,7 @@ export class Loop {
     if (this.#state.phase !== "running") return;
     this.#state.phase = graceMs > 0 ? "stopping" : "interrupting";
     for (const consumer of this.#consumers) {
-      consumer.hurry();
+      consumer.shortenBackoff();
       consumer.giveUpCalls("unstarted");
     }
     this.changed();
@@ -304,7 +304,7 @@ export class Loop {
     const atMost = (ms: number) => Math.max(0, Math.min(ms, overAt - platform.now()));
     const wait = async (ms: number, condition: () => boolean): Promise<void> => {
       // A handler that computes past the end of a wait does not shorten the next ones.
-      overAt += await this.until(platform.now() + atMost(ms), condition);
+      overAt += await this.waitUntil(platform.now() + atMost(ms), condition);
     };
     const isDone = () => this.running === 0;
 
@@ -314,7 +314,7 @@ export class Loop {
       const abortedAt = platform.now();
       this.#state.phase = "interrupting";
       for (const consumer of this.#consumers) consumer.abortAll(reason);
-      // Even with no time left, handlers that end at once get one turn of the event loop.
+      // Even with no time left, handlers that end at once get one tick of the event loop.
       await new Promise<void>((resolve) => {
         platform.setTimer(0, resolve);
       });

@@ -30,15 +30,15 @@ export interface QueueStateOptions {
   readonly limits: BrokerLimits;
   readonly claimSize: ClaimSize;
   /** True if one request can settle, renew and claim. */
-  readonly exchanges: boolean;
+  readonly exchange: boolean;
   /** True if the broker holds claims open until a job comes. */
-  readonly waits: boolean;
+  readonly longPoll: boolean;
   /** True if a lease can be given up by its id. */
-  readonly abandons: boolean;
+  readonly abandon: boolean;
   /** True if the broker holds an expired lease until another claim takes its jobs. */
-  readonly fenced: boolean;
+  readonly renewExpired: boolean;
   /** True if the broker can save a text with a job. */
-  readonly saves: boolean;
+  readonly save: boolean;
   /** The most bytes of bodies to hold. */
   readonly maxBytes: number;
 }

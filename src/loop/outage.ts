@@ -6,7 +6,7 @@
 import type { QueueState } from "./queue_state.ts";
 
 /** A drain outlasts failures for at least this long, in milliseconds. */
-export const OUTAGE_MS = 4_000;
+export const TOLERATED_OUTAGE_MS = 4_000;
 /** It also tries this often, because a single timeout can take longer. Renewals do not count. */
 const MAX_FAILURES = 6;
 
@@ -14,7 +14,7 @@ export class Outage {
   readonly #queues: readonly QueueState[];
   /** The failures since the drain last got on. */
   #failures = 0;
-  #firstAt = 0;
+  #firstFailedAt = 0;
   #error: Error | undefined;
 
   constructor(queues: readonly QueueState[]) {
@@ -22,15 +22,15 @@ export class Outage {
   }
 
   /** Call when a request has failed. Returns true if the drain has to give up. */
-  failed(error: Error, now: number): boolean {
-    if (this.#failures === 0) this.#firstAt = now;
+  noteFailure(error: Error, now: number): boolean {
+    if (this.#failures === 0) this.#firstFailedAt = now;
     this.#failures += 1;
     this.#error = error;
-    return this.#failures >= MAX_FAILURES && now - this.#firstAt >= OUTAGE_MS;
+    return this.#failures >= MAX_FAILURES && now - this.#firstFailedAt >= TOLERATED_OUTAGE_MS;
   }
 
   /** Call when the broker has answered. Polls of empty queues must not hide that another queue fails. */
-  answered(movedJobs: boolean): void {
+  noteReply(movedJobs: boolean): void {
     if (movedJobs || this.#queues.every(({ failures }) => failures === 0)) this.#failures = 0;
   }
 

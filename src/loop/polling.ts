@@ -38,23 +38,24 @@ export function nextPollMs(
 // --- drains ---
 
 /** A delayed job is worth waiting for if it is due within this time, in milliseconds. */
-export const NEAR_MS = 10_000;
+export const DUE_SOON_MS = 10_000;
 /** Brokers make the period of a rate a little longer. */
 const RATE_SLACK = 1.1;
 /** The gaps between polls that cost no request, and between those that do, in milliseconds. */
-const LOCAL_GAP_MS = 1_000;
-const REMOTE_GAP_MS = { least: 1_000, most: 5_000 } as const;
+const LOCAL_POLL_GAP_MS = 1_000;
+const REMOTE_POLL_GAP_MS = { least: 1_000, most: 5_000 } as const;
 
-type RateFacts = Pick<QueueState, "options" | "dueInMs" | "hasBacklog" | "hadKeys" | "keyGapMs">;
+type RateLimitState = Pick<QueueState, "options" | "dueInMs" | "hasBacklog" | "hadKeys" | "keyGapMs">;
 
 /** True if the queue's last claim probably came back empty because of a rate limit. */
-export function isRateLimited({ options, dueInMs, hasBacklog, keyGapMs = 0 }: RateFacts): boolean {
+export function isRateLimited({ options, dueInMs, hasBacklog, keyGapMs = 0 }: RateLimitState): boolean {
   const { rate, perKey } = options.settings.rules ?? {};
-  return hasBacklog !== false && dueInMs < Math.max(rate?.perMs ?? 0, gapMsOf(perKey), keyGapMs) * RATE_SLACK;
+  const periodMs = Math.max(rate?.perMs ?? 0, rateIntervalMs(perKey), keyGapMs);
+  return hasBacklog !== false && dueInMs < periodMs * RATE_SLACK;
 }
 
 /** Returns the time between two jobs of a key with this limit, in milliseconds. */
-export function gapMsOf({ rate }: Pick<KeyLimit, "rate"> = {}): number {
+export function rateIntervalMs({ rate }: Pick<KeyLimit, "rate"> = {}): number {
   return rate === undefined ? 0 : rate.perMs / rate.jobs;
 }
 
@@ -62,21 +63,21 @@ export function gapMsOf({ rate }: Pick<KeyLimit, "rate"> = {}): number {
  * True if the due time may come from the rate of a single key, which only the broker knows. A drain whose jobs
  * have no keys spends no request on that question.
  */
-export function mayHaveKeyRate(queue: RateFacts): boolean {
+export function mayHaveKeyRate(queue: RateLimitState): boolean {
   const { keyGapMs, hadKeys, hasBacklog, dueInMs } = queue;
   const isUnknown = keyGapMs === undefined && hadKeys !== false && hasBacklog !== false;
   return isUnknown && dueInMs > 0 && dueInMs < NEVER && !isRateLimited(queue);
 }
 
 /** True if a distant due time may come from a lease or a delayed job, and not from the rate limit. */
-export function isLimitInDoubt(queue: QueueState): boolean {
+export function needsBacklogCheck(queue: QueueState): boolean {
   const { foundEmpty, takesJobs, holdsNoLease, hasBacklog, dueInMs } = queue;
   return (
     foundEmpty &&
     takesJobs &&
     holdsNoLease &&
     hasBacklog === undefined &&
-    dueInMs > NEAR_MS &&
+    dueInMs > DUE_SOON_MS &&
     isRateLimited(queue)
   );
 }
@@ -86,17 +87,17 @@ export function isLimitInDoubt(queue: QueueState): boolean {
  *
  * @param withDelayed True if retries and delayed jobs are. Otherwise only rate-limited jobs are.
  */
-export function awaitedAt(queue: QueueState, withDelayed: boolean): number {
+export function awaitedJobDueAt(queue: QueueState, withDelayed: boolean): number {
   const { dueAt, dueInMs, retryAt, limits } = queue;
   const isLimited = isRateLimited(queue) || mayHaveKeyRate(queue);
   if (!withDelayed) return isLimited ? dueAt : NEVER;
-  return Math.min(retryAt, isNear(dueInMs, limits.leaseMs) || isLimited ? dueAt : NEVER);
+  return Math.min(retryAt, isDueSoon(dueInMs, limits.leaseMs) || isLimited ? dueAt : NEVER);
 }
 
 /** True if a job that is due in this time is worth waiting for. */
-export function isNear(dueInMs: number, leaseMs: number): boolean {
+export function isDueSoon(dueInMs: number, leaseMs: number): boolean {
   // The end of another worker's lease is reported like a due job. While it is renewed, it is further away.
-  return dueInMs > 0 && dueInMs <= Math.min(NEAR_MS, leaseMs / 2);
+  return dueInMs > 0 && dueInMs <= Math.min(DUE_SOON_MS, leaseMs / 2);
 }
 
 /** Returns the gap before the next poll, in milliseconds. It grows while the queue stays empty. */
@@ -105,14 +106,14 @@ export function pollGapMs(
   emptyPolls: number,
   isRemote: boolean,
 ): number {
-  const leastMs = Math.max(options.pollMinMs, isRemote ? REMOTE_GAP_MS.least : 0);
-  const mostMs = Math.min(options.pollMaxMs, isRemote ? REMOTE_GAP_MS.most : LOCAL_GAP_MS);
+  const leastMs = Math.max(options.pollMinMs, isRemote ? REMOTE_POLL_GAP_MS.least : 0);
+  const mostMs = Math.min(options.pollMaxMs, isRemote ? REMOTE_POLL_GAP_MS.most : LOCAL_POLL_GAP_MS);
   return Math.max(leastMs, Math.min(mostMs, leastMs * 2 ** (emptyPolls - 1)));
 }
 
 /** Returns when a poll costs no extra request, because it takes the place of a renewal. */
 export function freePollAt({ can, leases }: QueueState, now: number): number {
-  if (!can.exchanges) return NEVER;
+  if (!can.exchange) return NEVER;
   // Earlier than the renewal, even if the timer is late.
   const times = leases.map(({ renewAt, sentAt }) => sentAt + (renewAt - sentAt) * 0.95);
   return Math.min(...times.filter((at) => at > now));

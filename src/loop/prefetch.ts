@@ -8,17 +8,17 @@
  */
 
 /** A batch should hold about this much work, in milliseconds. */
-export const TARGET_MS = 250;
+export const TARGET_BATCH_MS = 250;
 /** A job that has waited this long for a slot is released, because the estimate was wrong. */
-export const MAX_WAIT_FOR_SLOT_MS = 4 * TARGET_MS;
+export const MAX_WAIT_FOR_SLOT_MS = 4 * TARGET_BATCH_MS;
 /** The most jobs that a claim asks for per slot, unless the queue allows more. */
-export const CEILING = 16;
+export const MAX_JOBS_PER_SLOT = 16;
 /** A batch doubles after this many full claims in a row. A single one can be a burst on a quiet queue. */
 export const FULL_CLAIMS_TO_GROW = 2;
 /** The weight of the newest job in the average. */
-const WEIGHT = 0.3;
+const EMA_WEIGHT = 0.3;
 /** The least average that is calculated with, in milliseconds. Some jobs are too short to measure. */
-export const LEAST_AVERAGE_MS = 0.5;
+export const MIN_AVERAGE_MS = 0.5;
 
 /** Sizes the claims of one queue by the time that its jobs take. */
 export class AutoPrefetch {
@@ -32,7 +32,7 @@ export class AutoPrefetch {
    * @param current The batch size that it had reached.
    * @param ceiling The most jobs that a claim asks for per slot.
    */
-  constructor(averageMs?: number, current = 1, ceiling = CEILING) {
+  constructor(averageMs?: number, current = 1, ceiling = MAX_JOBS_PER_SLOT) {
     this.#averageMs = averageMs;
     this.#ceiling = ceiling;
     this.#current = Math.min(Math.max(1, Math.floor(current)), ceiling);
@@ -71,7 +71,7 @@ export class AutoPrefetch {
   /** Returns how many jobs the next claim asks for per free slot. Asking again does not make it grow. */
   size(): number {
     if (this.#averageMs === undefined) return this.#current;
-    const fits = Math.floor(TARGET_MS / Math.max(this.#averageMs, LEAST_AVERAGE_MS));
+    const fits = Math.floor(TARGET_BATCH_MS / Math.max(this.#averageMs, MIN_AVERAGE_MS));
     const wanted = Math.min(Math.max(fits, 1), this.#ceiling);
     let grown = this.#current;
     if (this.#fullClaims >= FULL_CLAIMS_TO_GROW && this.#current < wanted) {
@@ -84,6 +84,10 @@ export class AutoPrefetch {
 }
 
 /** Returns the average after one more value. The newest counts for `weight`. */
-export function movingAverage(average: number | undefined, newest: number, weight: number = WEIGHT): number {
+export function movingAverage(
+  average: number | undefined,
+  newest: number,
+  weight: number = EMA_WEIGHT,
+): number {
   return average === undefined ? newest : average + weight * (newest - average);
 }

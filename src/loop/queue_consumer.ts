@@ -20,9 +20,9 @@ import { limitsRunning } from "../port/rules.ts";
 import { asError, brokerBackoffMs } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { type Action, decide, type PlannedClaim } from "./decide.ts";
-import { type EmitEvent, type LoopEvent, reportedAs } from "./events.ts";
-import { giveTurn, joinAloneLine } from "./last_chances.ts";
-import { GIVE_BACK_SHARE } from "./lease_times.ts";
+import { type EmitEvent, eventKind, type LoopEvent } from "./events.ts";
+import { giveTimeSlice, requestIsolation } from "./last_chances.ts";
+import { RELEASE_SHARE } from "./lease_times.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import type { QueueState } from "./queue_state.ts";
 import {
@@ -38,7 +38,7 @@ import {
 import {
   addRequest,
   beginClaim,
-  putBack,
+  putVerdictsBack,
   removeRequest,
   renewWithSaves,
   takeRenewals,
@@ -46,15 +46,15 @@ import {
   takeVerdicts,
 } from "./requests.ts";
 import type { Runner } from "./runner.ts";
-import { type RequestParts, sendRequest, verbOf } from "./send_request.ts";
+import { brokerMethodOf, type RequestParts, sendRequest } from "./send_request.ts";
 import { AT_ONCE, NEVER } from "./times.ts";
 
 /** The longest pauses after failed requests, in milliseconds. A stop has little time. */
-const LONGEST_PAUSE_MS = 3_000;
-const LONGEST_PAUSE_STOPPING_MS = 1_000;
+const MAX_BACKOFF_MS = 3_000;
+const MAX_STOP_BACKOFF_MS = 1_000;
 
 /** How long a handler may ignore its timeout before its slot is taken back, in milliseconds. */
-const TIMEOUT_HEED_MS = 2_000;
+const TIMEOUT_GRACE_MS = 2_000;
 
 /** After a paired claim, the next one is delayed by two round trips and this many milliseconds. */
 const LATE_CLAIM_MS = 25;
@@ -79,7 +79,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   readonly #deps: QueueConsumerDeps<Call>;
   readonly #leaseIds: NumberedIds;
   /** True if the last claim was a repeat and brought no job. The queue may have jobs all the same. */
-  #wasUnclear = false;
+  #wasResendEmpty = false;
   /** Ends the wait of a claim at the broker. */
   #endClaimWait: AbortController | undefined;
 
@@ -108,7 +108,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
         this.#interrupt(action.expiring, now);
         break;
       case "release":
-        if (action.areStuck) state.noteStuck(action.jobs.length);
+        if (action.areStuck) state.noteLackOfSlots(action.jobs.length);
         state.release(action.jobs, now);
         break;
       case "start":
@@ -129,20 +129,20 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
         this.#endClaimWait = undefined;
         break;
       case "abandon":
-        this.#abandon(action.leaseId, now);
+        this.#abandonLease(action.leaseId, now);
         break;
-      case "leaveAloneLine":
-        state.leaveAloneLine();
+      case "endIsolation":
+        state.endIsolation();
         break;
-      case "giveTurn":
-        giveTurn(state.worker, now);
+      case "giveTimeSlice":
+        giveTimeSlice(state.worker, now);
         this.#deps.changed(now);
         break;
       case "renewLimits":
         state.worker.budget?.renewLimits();
         break;
       case "stopTaking":
-        if (action.why !== "empty") state.worker.budget?.usedUp(state, action.why, now);
+        if (action.why !== "empty") state.worker.budget?.noteUsedUp(state, action.why, now);
         state.stopTaking(action.why);
         // Other queues may have waited for this one.
         this.#deps.changed(now);
@@ -186,14 +186,14 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     for (const index of call.held.keys()) this.#runner.abort(call, index, timeout);
     if (!call.hasStarted) return this.#runner.giveUp(call, timeout, now);
     call.isTimedOut = true;
-    call.timeoutAt = now + TIMEOUT_HEED_MS;
+    call.timeoutAt = now + TIMEOUT_GRACE_MS;
   }
 
   /** Aborts the handlers for lack of requests. Gives up those that ignore it, before their lease expires. */
   #interrupt(expiring: Lease | undefined, now: number): void {
     this.abortAll(new OutOfBudgetError("requests"));
     if (expiring === undefined) return;
-    const giveBackAt = expiring.sentAt + this.state.limits.leaseMs * GIVE_BACK_SHARE;
+    const giveBackAt = expiring.sentAt + this.state.limits.leaseMs * RELEASE_SHARE;
     expiring.renewAt = now < giveBackAt ? giveBackAt : NEVER;
     if (now >= giveBackAt) this.giveUpCalls("all");
   }
@@ -219,15 +219,15 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
    */
   #sendVerdictsAndClaim(planned: PlannedClaim | undefined, now: number): void {
     const { state } = this;
-    const claim = planned && this.#identified(planned);
+    const claim = planned && this.#withLeaseId(planned);
     const verdicts = takeVerdicts(state);
     // Without `exchange`, saves beside a claim would be one more request. After a failure they are sent
     // alone, because a text that cannot be stored must not hold up other jobs.
-    const canRide = state.failures === 0 && (state.can.exchanges || verdicts.length > 0);
+    const canRide = state.failures === 0 && (state.can.exchange || verdicts.length > 0);
     const isForSaves = verdicts.length === 0 && claim === undefined;
     const saves = canRide || isForSaves ? takeSaves(state, verdicts) : [];
     renewWithSaves(state, saves, now);
-    if (state.can.exchanges) {
+    if (state.can.exchange) {
       return this.#send({ verdicts, saves, renew: takeRenewals(state, now, true), claim }, now);
     }
     if (verdicts.length + saves.length > 0) this.#send({ verdicts, saves }, now);
@@ -235,25 +235,25 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Gives up the lease of a claim that got no reply. If that is not possible, the lease expires. */
-  #abandon(leaseId: string, now: number): void {
+  #abandonLease(leaseId: string, now: number): void {
     const { state } = this;
-    if (state.can.abandons && state.canAfford("verdicts")) return this.#send({ abandon: leaseId }, now);
+    if (state.can.abandon && state.canAfford("verdicts")) return this.#send({ abandon: leaseId }, now);
     state.unansweredClaim = undefined;
     this.#deps.changed(now);
   }
 
   /** Gives a new claim its lease id. A repeated claim keeps the id that it has. */
-  #identified(claim: PlannedClaim): Claim {
+  #withLeaseId(claim: PlannedClaim): Claim {
     return "leaseId" in claim ? claim : { ...claim, leaseId: this.#leaseIds.next() };
   }
 
-  /** Sends one request. Its reply goes to `#answered`, its failure to `#failed`. */
+  /** Sends one request. Its reply goes to `#onReply`, its failure to `#onFailure`. */
   #send({ claim, verdicts = [], saves = [], renew = [], abandon }: Partial<RequestParts>, now: number): void {
     const { queue, broker } = this.#deps;
     const { state } = this;
     if (claim?.isWaiting) this.#endClaimWait ??= new AbortController();
     const request: Request = {
-      verb: verbOf({ verdicts, saves, renew, claim, abandon }, state.can.exchanges),
+      verb: brokerMethodOf({ verdicts, saves, renew, claim, abandon }, state.can.exchange),
       verdicts,
       saves,
       renew,
@@ -267,12 +267,12 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     addRequest(state, request);
     if (claim !== undefined) beginClaim(state, claim, now);
     (this.#runner.send?.(request) ?? sendRequest(queue, broker, request)).then(
-      (reply) => this.#answered(request, reply),
-      (error) => this.#failed(request, asError(error)),
+      (reply) => this.#onReply(request, reply),
+      (error) => this.#onFailure(request, asError(error)),
     );
   }
 
-  #answered(request: Request, reply: ExchangeReply): void {
+  #onReply(request: Request, reply: ExchangeReply): void {
     const { state } = this;
     if (!removeRequest(state, request)) return;
     const { verdicts, saves, renew, claim, sentAt } = request;
@@ -280,64 +280,64 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     for (const [index, { job, save }] of saves.entries()) {
       if (reply.settled[index] !== "lost") {
         job.confirmSave(save, reply.settled[index] === "unseen");
-        this.#pollTargets(save.verdict, request);
+        this.#pollTargetQueues(save.verdict, request);
       } else if (job.canSave) this.#saveWasLost(job);
     }
     if (request.verb !== "renew") state.failures = 0;
     for (const [index, entry] of verdicts.entries()) {
       const { job } = entry;
       const result = reply.settled[saves.length + index];
-      if (result === "done") this.#settled(entry, request, reply, now);
+      if (result === "done") this.#onSettled(entry, request, reply, now);
       else if (result === "unseen" && !job.lease.isLost) job.pendingEnd?.conclude(true);
       else {
         if (result === "unseen") job.pendingEnd = undefined;
         this.#loseJob(job);
       }
     }
-    this.#renewed(renew, reply, sentAt);
+    this.#onRenewed(renew, reply, sentAt);
     // A claim that waits for jobs does not show how fast the link is.
-    const isMeasure = claim === undefined ? verdicts.length > 0 && !state.can.exchanges : claim.waitMs === 0;
-    if (isMeasure) state.claimSize.tookRoundTrip(now - sentAt);
+    const isMeasure = claim === undefined ? verdicts.length > 0 && !state.can.exchange : claim.waitMs === 0;
+    if (isMeasure) state.claimSize.noteRoundTrip(now - sentAt);
     if (request.abandon !== undefined) state.unansweredClaim = undefined;
-    if (claim && reply.claimed) this.#claimed(claim, reply.claimed, sentAt, now);
+    if (claim && reply.claimed) this.#onClaimed(claim, reply.claimed, sentAt, now);
     // The verdicts may have let other jobs past the queue's limits.
     else if (
       verdicts.length > 0 &&
       state.worker.isDrain &&
-      (state.can.exchanges || limitsRunning(state.options.settings.rules))
+      (state.can.exchange || limitsRunning(state.options.settings.rules))
     )
       state.pollNow();
     this.#deps.changed();
   }
 
   /** Call when the broker has confirmed a verdict. */
-  #settled({ job, verdict }: OutgoingVerdict, request: Request, reply: ExchangeReply, now: number): void {
+  #onSettled({ job, verdict }: OutgoingVerdict, request: Request, reply: ExchangeReply, now: number): void {
     const { state } = this;
     job.pendingEnd?.conclude(false);
     const { id: jobId, leaseId } = job.delivery;
     state.forgetJob(job);
     if (job.isCancelled) return;
-    if (!job.traits.isSilent)
-      this.#deps.emit({ type: "settled", queue: state.name, jobId, leaseId, verdict: reportedAs(verdict) });
-    this.#pollTargets(verdict, request);
-    this.#runner.left?.(job, verdict, reply);
+    if (!job.traits.emitsNoEvents)
+      this.#deps.emit({ type: "settled", queue: state.name, jobId, leaseId, verdict: eventKind(verdict) });
+    this.#pollTargetQueues(verdict, request);
+    this.#runner.onJobGone?.(job, verdict, reply);
     // This job now blocks its key. A claim finds out if the reason for that has ended meanwhile.
     if (verdict.kind === "retry" && verdict.keepsTurn) state.pollNow();
     // Without `exchange`, the claim beside this verdict may have come too early for the job.
-    if (verdict.kind === "retry" && verdict.isFree && verdict.delayMs === 0 && !state.can.exchanges)
+    if (verdict.kind === "retry" && verdict.isFree && verdict.delayMs === 0 && !state.can.exchange)
       state.pollNow();
     if (verdict.kind === "retry" && !(job.needsPerson && state.worker.isDrain))
       state.retryAt = Math.min(state.retryAt, now + verdict.delayMs + DUE_MARGIN_MS);
   }
 
   /** Polls the queues that got work from a verdict or a save. */
-  #pollTargets({ enqueue, messages }: Settlement["verdict"], { followedBy }: Request): void {
+  #pollTargetQueues({ enqueue, messages }: Settlement["verdict"], { followedBy }: Request): void {
     const { worker } = this.state;
     if (enqueue) for (const { queue } of enqueue) if (queue !== followedBy) worker.pollAgain(queue);
     if (messages) for (const { queue } of messages) if (queue !== followedBy) worker.pollAgain(queue);
   }
 
-  #renewed(leases: readonly Lease[], reply: ExchangeReply, sentAt: number): void {
+  #onRenewed(leases: readonly Lease[], reply: ExchangeReply, sentAt: number): void {
     const { state } = this;
     const renewed: string[] = [];
     for (const [index, lease] of leases.entries()) {
@@ -349,13 +349,13 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
       }
       state.extendLease(lease, sentAt);
       renewed.push(lease.id);
-      if (result !== "held") for (const id of result.cancelled) this.#cancelled(lease, id);
+      if (result !== "held") for (const id of result.cancelled) this.#onCancelled(lease, id);
     }
     if (renewed.length > 0) this.#deps.emit({ type: "renewed", queue: state.name, leaseIds: renewed });
   }
 
   /** Takes the jobs that a claim brought, and plans the next claim. */
-  #claimed(claim: Claim, reply: ClaimReply, sentAt: number, now: number): void {
+  #onClaimed(claim: Claim, reply: ClaimReply, sentAt: number, now: number): void {
     const { emit } = this.#deps;
     const { state } = this;
     const { deliveries, nextDueMs } = reply;
@@ -377,26 +377,26 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
 
     if (got > 0 && state.waiting.length === 0) state.beginBatch(now);
     const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, now, traits) : [];
-    if (this.#runner.admit === undefined) for (const job of jobs) state.lineUp(job);
+    if (this.#runner.admit === undefined) for (const job of jobs) state.addWaiting(job);
     const againInMs = this.#runner.admit?.(jobs, reply, now) ?? NEVER;
-    joinAloneLine(state, got);
+    requestIsolation(state, got);
 
     // A repeated claim also brings no job if its lease has ended. So claim once more to be sure.
-    const isUnclear = got === 0 && isResent && !this.#wasUnclear;
-    this.#wasUnclear = isUnclear;
+    const isUnclear = got === 0 && isResent && !this.#wasResendEmpty;
+    this.#wasResendEmpty = isUnclear;
     // The broker has more jobs ready, for example after a reply that was limited by its bytes.
     const isCutShort = got > 0 && got < max && nextDueMs === 0;
-    if (!isUnclear && !isCutShort) state.claimSize.claimed(max, got, slots);
+    if (!isUnclear && !isCutShort) state.claimSize.noteClaim(max, got, slots);
     state.dueInMs = Math.min(nextDueMs ?? NEVER, againInMs);
     state.dueAt = now + state.dueInMs;
     state.wasEmpty = got === 0;
     if (got > 0) state.hasBacklog = undefined;
     if (got > 0) state.worker.resumeEmptyQueues();
     if (got > 0 && state.worker.isDrain) state.hadKeys ||= deliveries.some(({ key }) => key !== undefined);
-    state.worker.budget?.claimed(state, deliveries);
+    state.worker.budget?.noteClaim(state, deliveries);
     const hasMore = got >= max || isCutShort || reply.isCatchingUp;
     if (got > 0) state.emptyPolls = 0;
-    const waitsAgain = state.can.waits && !state.worker.isDrain;
+    const waitsAgain = state.can.longPoll && !state.worker.isDrain;
     if (hasMore || isUnclear || waitsAgain) state.pollNow();
     // `pollAt` is already set if new jobs were reported while the claim was in flight.
     else if (state.pollAt === NEVER) this.#planPoll(got, state.dueInMs, now);
@@ -420,7 +420,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     if (got === 0) emit({ type: "idle", queue: state.name, nextLookMs: ms });
   }
 
-  #failed(request: Request, error: Error): void {
+  #onFailure(request: Request, error: Error): void {
     const { platform, emit } = this.#deps;
     const { state } = this;
     if (!removeRequest(state, request)) return;
@@ -428,15 +428,15 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const now = platform.now();
     for (const { job } of saves) if (job.canSave) state.saves.set(job, now);
     if (claim !== undefined) claim.isResent = true;
-    for (const held of putBack(state, verdicts)) this.#loseJob(held);
+    for (const held of putVerdictsBack(state, verdicts)) this.#loseJob(held);
     for (const lease of renew) if (!lease.isLost) state.renewalFailed(lease, now);
-    if (error instanceof BrokerRefusedError && !state.worker.mustGoOn) return this.#refuse(error);
+    if (error instanceof BrokerRefusedError && !state.worker.mustOutlastOutage) return this.#onRefused(error);
     let retryInMs: number | undefined;
     if (verb !== "renew") {
       state.failures += 1;
       state.failedAt = now;
-      retryInMs = Math.max(this.#pauseMs(), Math.floor(state.worker.budget?.leastPauseMs(state, now) ?? 0));
-      state.pausedUntil = now + retryInMs;
+      retryInMs = Math.max(this.#backoffMs(), Math.floor(state.worker.budget?.minBackoffMs(state, now) ?? 0));
+      state.backoffUntil = now + retryInMs;
     }
     emit({ type: "brokerError", queue: state.name, verb, error, retryInMs });
     this.#deps.changed();
@@ -446,20 +446,20 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const { broker } = this.#deps;
     const { verb } = request;
     const ms = Math.round(request.deadline - request.sentAt);
-    this.#failed(
+    this.#onFailure(
       request,
       new BrokerError(broker, verb, `The ${broker} broker did not answer ${verb} within ${ms} ms`),
     );
   }
 
   /** Call when the broker refuses the worker. Nothing is sent any more, so all jobs in hand are lost. */
-  #refuse(error: BrokerRefusedError): void {
+  #onRefused(error: BrokerRefusedError): void {
     const { emit, changed } = this.#deps;
     const { state } = this;
     if (state.isRefused) return;
     state.isRefused = true;
-    state.leaveAloneLine();
-    this.#loseAll("the broker refused the worker");
+    state.endIsolation();
+    this.#loseAllLeases("the broker refused the worker");
     emit({ type: "refused", queue: state.name, error });
     changed();
   }
@@ -470,16 +470,16 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
    * Aborts a job that was cancelled. The broker has deleted it, but counts it for the queue's limits until a
    * verdict comes. So the worker keeps the lease while the handler runs.
    */
-  #cancelled(lease: Lease, jobId: string): void {
+  #onCancelled(lease: Lease, jobId: string): void {
     const { state } = this;
     const job = state.findUnfinished(jobId).find((one) => one.lease === lease);
     if (job === undefined) return;
     job.isCancelled = true;
-    this.#runner.left?.(job);
-    if (!job.isStarted) state.taken -= 1;
+    this.#runner.onJobGone?.(job);
+    if (!job.isStarted) state.takenJobs -= 1;
     const call = state.calls.find(({ held }) => held.includes(job));
     if (call === undefined) {
-      state.unqueue([job]);
+      state.removeWaiting([job]);
       state.addVerdict(job, { kind: "release" }, this.#deps.platform.now());
     } else this.#runner.abort(call, call.held.indexOf(job), new JobCancelledError(shownId(jobId)));
     this.#deps.emit({ type: "cancelled", queue: state.name, jobId, started: job.isStarted });
@@ -487,8 +487,8 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
 
   /** Call when the broker rejects a save. If it stores no leases, only this job is lost. */
   #saveWasLost({ delivery }: SavingJob): void {
-    if (this.state.can.fenced) this.#leaseWasLost(delivery.leaseId);
-    else this.#abortLost((job) => job.delivery === delivery, "the broker no longer holds it");
+    if (this.state.can.renewExpired) this.#leaseWasLost(delivery.leaseId);
+    else this.#abortLostJobs((job) => job.delivery === delivery, "the broker no longer holds it");
   }
 
   /** Call when a reply shows that the broker no longer holds a lease. */
@@ -501,19 +501,19 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   #loseLease(lease: Lease, why: string): void {
     const { state } = this;
     const lost = state.dropLease(lease);
-    this.#abortLost((job) => job.lease === lease, why);
+    this.#abortLostJobs((job) => job.lease === lease, why);
     for (const held of lost) this.#loseJob(held);
     state.pollNow();
   }
 
-  #abortLost(isLost: (job: HeldJob) => boolean, why: string): void {
+  #abortLostJobs(isLost: (job: HeldJob) => boolean, why: string): void {
     for (const call of this.state.calls.all())
       for (const [index, job] of call.held.entries())
         if (isLost(job)) this.#runner.abort(call, index, new LeaseLostError(shownId(job.delivery.id), why));
   }
 
   /** Gives up all leases, and ignores the replies to requests in flight. */
-  #loseAll(why: string): void {
+  #loseAllLeases(why: string): void {
     const { state } = this;
     for (const { verdicts } of state.requests.splice(0)) for (const { job } of verdicts) this.#loseJob(job);
     for (const lease of [...state.leases]) this.#loseLease(lease, why);
@@ -522,8 +522,8 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   #loseJob(job: HeldJob): void {
     const { state } = this;
     job.pendingEnd?.conclude(false);
-    this.#runner.left?.(job);
-    if (!state.forgetJob(job) || job.isCancelled || job.traits.isSilent) return;
+    this.#runner.onJobGone?.(job);
+    if (!state.forgetJob(job) || job.isCancelled || job.traits.emitsNoEvents) return;
     const { id: jobId, leaseId } = job.delivery;
     this.#deps.emit({ type: "lost", queue: state.name, jobId, leaseId, started: job.isStarted });
   }
@@ -532,7 +532,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   async close(): Promise<void> {
     const { state } = this;
     const { unansweredClaim } = state;
-    this.#loseAll("the worker has stopped");
+    this.#loseAllLeases("the worker has stopped");
     if (unansweredClaim === undefined || state.isRefused || !state.canAfford("verdicts")) return;
     try {
       await this.#deps.queue.abandon?.([unansweredClaim.leaseId]);
@@ -542,14 +542,14 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Shortens the pause after failed requests, because a stop has little time. */
-  hurry(): void {
+  shortenBackoff(): void {
     const { state } = this;
     state.failures = Math.min(state.failures, 1);
-    state.pausedUntil = Math.min(state.pausedUntil, this.#deps.platform.now() + this.#pauseMs());
+    state.backoffUntil = Math.min(state.backoffUntil, this.#deps.platform.now() + this.#backoffMs());
   }
 
-  #pauseMs(): number {
-    const longestMs = this.state.worker.phase === "running" ? LONGEST_PAUSE_MS : LONGEST_PAUSE_STOPPING_MS;
+  #backoffMs(): number {
+    const longestMs = this.state.worker.phase === "running" ? MAX_BACKOFF_MS : MAX_STOP_BACKOFF_MS;
     return brokerBackoffMs(Math.max(1, this.state.failures), this.#deps.platform.random(), longestMs);
   }
 }

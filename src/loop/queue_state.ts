@@ -2,6 +2,15 @@
  * The state of one queue, as plain data with the steps that change its jobs and leases. `decide` reads it.
  * All times are milliseconds on the platform's clock.
  *
+ * A queue's state follows from its fields. It can be in several of the first five at once.
+ * - Claiming (`isClaiming`): a claim is in flight.
+ * - Working (`heldCount`): jobs are `waiting` for a slot, run in `calls`, or have `verdicts` to send.
+ * - Empty (`wasEmpty`): the last claim brought nothing. The next one is due at `pollAt`.
+ * - Backing off (`backoffUntil`): a request has failed, so only renewals are sent.
+ * - Isolated (`worker.isolatedQueues`): it needs the worker to itself. See last_chances.ts.
+ * - Ending (not `takesJobs`): after a stop or at a drain's end, it settles its jobs until `canClose`.
+ * - Refused (`isRefused`): the broker has rejected the worker, and nothing is sent any more.
+ *
  * @module
  */
 
@@ -9,9 +18,9 @@ import type { BrokerLimits, Delivery, Verdict } from "../broker.ts";
 import { Chain } from "../util/linked_list.ts";
 import { WaitClock } from "../util/wait_clock.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
-import type { CutShort, RequestKind } from "./budget/questions.ts";
+import type { Interruption, RequestKind } from "./budget/questions.ts";
 import type { ClaimSize } from "./claim_size.ts";
-import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "./lease_times.ts";
+import { leaseDeadline, leaseMarginMs, renewalDueAt, renewalRetryAt } from "./lease_times.ts";
 import type { LoopOptions, QueueStateOptions } from "./options.ts";
 import {
   type Claim,
@@ -44,7 +53,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   readonly options: LoopOptions;
   readonly limits: BrokerLimits;
   readonly claimSize: ClaimSize;
-  readonly can: Pick<QueueStateOptions, "exchanges" | "waits" | "abandons" | "fenced" | "saves">;
+  readonly can: Pick<QueueStateOptions, "exchange" | "longPoll" | "abandon" | "renewExpired" | "save">;
   readonly maxBytes: number;
   upkeep: Upkeep | undefined;
   /** True once a job has added to the upkeep, by writing a record with a due time. */
@@ -68,30 +77,30 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** The bytes of their bodies. */
   heldBytes = 0;
   /** The jobs claimed so far, without those that were released, cancelled or dropped unstarted. */
-  taken = 0;
+  takenJobs = 0;
 
   // --- requests ---
   readonly requests: Request[] = [];
   /** The claim in flight, or one that failed. It may hold jobs that the worker does not know of. */
   unansweredClaim: Claim | undefined;
   /** The number of the runner's requests about jobs that it no longer holds, due or in flight. */
-  errands = 0;
+  sideRequests = 0;
   /** Failed requests in a row. */
   failures = 0;
   /** Nothing but renewals is sent before this time. Set after a failure. */
-  pausedUntil = AT_ONCE;
+  backoffUntil = AT_ONCE;
   /** When the last of these failures came. */
   failedAt = AT_ONCE;
   /** No deadline, renewal or timeout is due before this time. May be too early, never too late. */
-  attentionAt = AT_ONCE;
+  nextDeadlineAt = AT_ONCE;
 
   /** True if jobs were released for lack of a slot. The next claim then waits for a free slot. */
-  wasStuck = false;
+  lackedSlots = false;
   /**
    * The number of those jobs, which a drain asks for in its next claim. Undefined after that claim, so that
    * the drain does not pass them back and forth.
    */
-  toRetake: number | undefined = 0;
+  jobsToReclaim: number | undefined = 0;
   /** Until when waiting jobs wait for a full batch. */
   batchWaitsUntil = AT_ONCE;
 
@@ -113,11 +122,11 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** The number of last chances that were released, to be claimed again with nothing beside them. */
   releasedLastChances = 0;
   /** How many other jobs were claimed alone instead. */
-  othersAlone = 0;
+  isolationMisses = 0;
   /** Until when it may claim although last chances of other queues wait. */
-  turnEndsAt = AT_ONCE;
-  /** How long those have run since its last turn. */
-  stoodStillMs = 0;
+  timeSliceEndsAt = AT_ONCE;
+  /** How long those have run since its last time slice. */
+  starvedMs = 0;
 
   // --- the end of a drain ---
   /** True if the drain's last claim found the queue empty. */
@@ -198,7 +207,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
    * was lost may still hold others.
    */
   get isIdle(): boolean {
-    if (this.errands > 0) return false;
+    if (this.sideRequests > 0) return false;
     return (
       this.calls.size === 0 && this.heldCount === 0 && this.requests.length === 0 && !this.upkeep?.isBusy
     );
@@ -211,11 +220,11 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   /** True if a stop has nothing more to send here, so that the queue can be closed. */
   get canClose(): boolean {
-    return this.isRefused || (this.isIdle && (this.unansweredClaim === undefined || !this.can.abandons));
+    return this.isRefused || (this.isIdle && (this.unansweredClaim === undefined || !this.can.abandon));
   }
 
   /** The number of jobs whose handlers have not ended. */
-  get unfinished(): number {
+  get unfinishedJobs(): number {
     return this.requests.reduce(
       (left, { verdicts }) => left - verdicts.length,
       this.heldCount - this.verdicts.length,
@@ -232,9 +241,9 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     return now - (this.calls.find(() => true)?.startedAt ?? now);
   }
 
-  /** Makes sure that {@linkcode QueueState.attentionAt} is no later than `at`. */
-  attendAt(at: number): void {
-    if (at < this.attentionAt) this.attentionAt = at;
+  /** Makes sure that {@linkcode QueueState.nextDeadlineAt} is no later than `at`. */
+  noteDeadline(at: number): void {
+    if (at < this.nextDeadlineAt) this.nextDeadlineAt = at;
   }
 
   // --- polls ---
@@ -253,7 +262,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   }
 
   /** True if the last claim found the queue empty, and nothing is left to do before its next poll. */
-  get isResting(): boolean {
+  get isBetweenPolls(): boolean {
     const isQuiet = this.takesJobs && this.holdsNoLease && this.upkeep?.isDone !== false;
     return isQuiet && this.wasEmpty && this.pollAt !== AT_ONCE;
   }
@@ -281,31 +290,31 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     return this.worker.budget?.affords(request, this) ?? true;
   }
 
-  /** Returns `Budget.roomFor` for one job at this time. */
+  /** Returns `Budget.roomToClaim` for one job at this time. */
   roomAt(at: number): number | BudgetEnd | undefined {
-    const room = this.worker.budget?.roomFor(this, 1, at);
+    const room = this.worker.budget?.roomToClaim(this, 1, at);
     return room === "renewLimits" ? 0 : room;
   }
 
-  /** See `Budget.ran`. */
-  chargeCall(call: Call, wasRefused: boolean, cutShort?: CutShort): string | undefined {
-    return this.worker.budget?.ran(this, call, wasRefused, cutShort);
+  /** See `Budget.noteCallEnd`. */
+  chargeCall(call: Call, wasRefused: boolean, cutShort?: Interruption): string | undefined {
+    return this.worker.budget?.noteCallEnd(this, call, wasRefused, cutShort);
   }
 
   /** Makes the drain claim and start no more jobs of this queue. */
   stopTaking(why: BudgetEnd | "empty"): void {
     this.stoppedTaking = why;
-    this.leaveAloneLine();
+    this.endIsolation();
   }
 
   /** Leaves the line of last chances, so that the queues share the worker again. */
-  leaveAloneLine(): void {
-    const { aloneLine } = this.worker;
-    const index = aloneLine.indexOf(this);
-    if (index >= 0) aloneLine.splice(index, 1);
-    if (aloneLine.length === 0) this.worker.aloneMs = 0;
+  endIsolation(): void {
+    const { isolatedQueues } = this.worker;
+    const index = isolatedQueues.indexOf(this);
+    if (index >= 0) isolatedQueues.splice(index, 1);
+    if (isolatedQueues.length === 0) this.worker.isolatedMs = 0;
     this.releasedLastChances = 0;
-    this.othersAlone = 0;
+    this.isolationMisses = 0;
   }
 
   // --- the runner's own work ---
@@ -314,15 +323,15 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     this.addsUpkeep = true;
   }
 
-  beginErrand(): void {
-    this.errands += 1;
+  beginSideRequest(): void {
+    this.sideRequests += 1;
   }
 
-  endErrand(): void {
-    this.errands -= 1;
+  endSideRequest(): void {
+    this.sideRequests -= 1;
   }
 
-  // --- a job's life: addJobs, lineUp, addCall, removeCall, addVerdict, forgetJob ---
+  // --- a job's life: addJobs, addWaiting, addCall, removeCall, addVerdict, forgetJob ---
 
   /** Adds the jobs that a claim brought, under one lease. */
   addJobs(
@@ -336,24 +345,24 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     const jobs = deliveries.length;
     const lease: Lease = {
       id: leaseId,
-      open: jobs,
-      settling: 0,
+      openJobs: jobs,
+      settlingJobs: 0,
       receivedAt: now,
       deadline: leaseDeadline(sentAt, leaseMs),
       sentAt,
-      renewAt: this.options.renew ? renewalDue(sentAt, leaseMs) : NEVER,
+      renewAt: this.options.renew ? renewalDueAt(sentAt, leaseMs) : NEVER,
       isRenewing: false,
-      isAskedAgain: false,
-      isLate: false,
+      mustRenewAgain: false,
+      mayBeExpired: false,
       isLost: false,
       blockedMs: 0,
     };
     // The claim may have been in flight during a block.
-    this.#askIfExpired(lease, now);
+    this.#verifyIfExpired(lease, now);
     this.leases.push(lease);
-    this.attendAt(Math.min(lease.renewAt, lease.deadline));
+    this.noteDeadline(Math.min(lease.renewAt, lease.deadline));
     this.heldCount += jobs;
-    this.taken += jobs;
+    this.takenJobs += jobs;
     return deliveries.map((delivery, index) => {
       const own = traits?.[index] ?? ORDINARY_JOB;
       if (own.isLastChance) this.worker.idleLastChances += 1;
@@ -372,7 +381,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Lets a job wait for a slot. */
-  lineUp(job: HeldJob): void {
+  addWaiting(job: HeldJob): void {
     (job.traits.isLastChance ? this.lastChances : this.waiting).push(job);
   }
 
@@ -391,7 +400,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Takes jobs out of those that wait to start. */
-  unqueue(jobs: readonly HeldJob[]): void {
+  removeWaiting(jobs: readonly HeldJob[]): void {
     if (jobs.length === 1 && this.waiting[0] === jobs[0]) {
       this.waiting.shift();
       return;
@@ -404,14 +413,14 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** Gives a call a slot. Its jobs no longer wait. */
   addCall(call: Call): void {
     const { timeoutMs = NEVER } = this.options;
-    this.unqueue(call.held);
+    this.removeWaiting(call.held);
     this.beginBatch(call.startedAt);
     this.calls.add(call);
     this.#startedAtSum += call.startedAt;
     call.timeoutAt = call.startedAt + timeoutMs;
     if (timeoutMs !== NEVER && this.worker.isDrain) call.clock = new WaitClock();
-    this.attendAt(call.timeoutAt);
-    this.worker.budget?.started(this, call);
+    this.noteDeadline(call.timeoutAt);
+    this.worker.budget?.noteCallStart(this, call);
   }
 
   /** Call right before a handler is called with the job. */
@@ -440,9 +449,9 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   addVerdict(job: HeldJob, verdict: Verdict, now: number, otherwise?: Verdict): void {
     if (verdict.writes?.some(({ dueInMs }) => dueInMs !== undefined)) this.addsUpkeep = true;
-    if (job.traits.isLastChance && job.isStarted) this.worker.aloneMs += now - job.lease.receivedAt;
+    if (job.traits.isLastChance && job.isStarted) this.worker.isolatedMs += now - job.lease.receivedAt;
     const { delivery } = job;
-    this.verdicts.push({ delivery, verdict, otherwise, size: verdictSize(verdict), job, since: now });
+    this.verdicts.push({ delivery, verdict, otherwise, size: verdictSize(verdict), job, decidedAt: now });
   }
 
   setAck(job: HeldJob, ack: Verdict | undefined): void {
@@ -459,8 +468,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   /** Call with jobs that will not start. A drain does not count them. Each still needs a verdict. */
   skip(jobs: readonly HeldJob[]): void {
-    this.unqueue(jobs);
-    this.taken -= jobs.length;
+    this.removeWaiting(jobs);
+    this.takenJobs -= jobs.length;
   }
 
   /** Gives back jobs that have not started. They lose no attempt. */
@@ -474,9 +483,9 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Call when jobs are released for lack of a slot. */
-  noteStuck(jobs: number): void {
-    this.wasStuck = true;
-    if (this.worker.isDrain && this.toRetake !== undefined) this.toRetake += jobs;
+  noteLackOfSlots(jobs: number): void {
+    this.lackedSlots = true;
+    if (this.worker.isDrain && this.jobsToReclaim !== undefined) this.jobsToReclaim += jobs;
   }
 
   /** Returns the jobs with this id that are in hand, not cancelled, and have no verdict yet. */
@@ -495,8 +504,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     this.heldBytes -= job.delivery.body.length;
     if (job.traits.isLastChance && !job.isStarted) this.worker.idleLastChances -= 1;
     const { lease } = job;
-    lease.open -= 1;
-    if (lease.open === 0) this.#removeLease(lease);
+    lease.openJobs -= 1;
+    if (lease.openJobs === 0) this.#removeLease(lease);
     return true;
   }
 
@@ -509,7 +518,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     const isLost = (job: HeldJob) => job.lease === lease;
     const lost = this.calls.all().flatMap(({ held }) => held.filter(isLost));
     const unstarted = [...this.waiting, ...this.lastChances].filter(isLost);
-    this.unqueue(unstarted);
+    this.removeWaiting(unstarted);
     lost.push(...unstarted, ...this.verdicts.map(({ job }) => job).filter(isLost));
     this.verdicts = this.verdicts.filter(({ job }) => !isLost(job));
     return lost;
@@ -519,17 +528,17 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
    * Call when the event loop was blocked. Requests get that time back, because their replies could not be
    * read. If the broker may still hold an expired lease, it is asked before the lease is given up.
    */
-  wasBlocked(ms: number, now: number): void {
-    this.attentionAt = AT_ONCE;
+  noteBlock(ms: number, now: number): void {
+    this.nextDeadlineAt = AT_ONCE;
     for (const request of this.requests) request.deadline += ms;
     for (const lease of this.leases) lease.blockedMs = Math.max(lease.blockedMs, ms);
     if (ms >= leaseMarginMs(this.limits.leaseMs))
-      for (const lease of this.leases) this.#askIfExpired(lease, now);
+      for (const lease of this.leases) this.#verifyIfExpired(lease, now);
   }
 
-  #askIfExpired(lease: Lease, now: number): void {
-    if (now < lease.deadline || !this.can.fenced || !this.options.renew) return;
-    lease.isLate = true;
+  #verifyIfExpired(lease: Lease, now: number): void {
+    if (now < lease.deadline || !this.can.renewExpired || !this.options.renew) return;
+    lease.mayBeExpired = true;
     lease.deadline = now + this.options.settings.requestTimeoutMs;
     if (!lease.isRenewing) lease.renewAt = now;
   }
@@ -540,29 +549,29 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     const deadline = leaseDeadline(sentAt, leaseMs);
     lease.isRenewing = false;
     // Sent before the event loop was blocked: the lease may have expired since, so the broker is asked again.
-    if (lease.isLate && deadline < lease.deadline) {
+    if (lease.mayBeExpired && deadline < lease.deadline) {
       lease.renewAt = AT_ONCE;
       return;
     }
-    lease.isLate = false;
+    lease.mayBeExpired = false;
     lease.sentAt = sentAt;
     lease.deadline = deadline;
-    lease.renewAt = lease.isAskedAgain ? AT_ONCE : renewalDue(sentAt, leaseMs);
-    lease.isAskedAgain = false;
+    lease.renewAt = lease.mustRenewAgain ? AT_ONCE : renewalDueAt(sentAt, leaseMs);
+    lease.mustRenewAgain = false;
   }
 
   /**
    * Call when a job may have got a signal or a cancel. Renews its lease now, because the reply names the
    * cancelled jobs. Returns false if no unfinished job has this id.
    */
-  recheck(jobId: string): boolean {
+  checkForCancel(jobId: string): boolean {
     const jobs = this.findUnfinished(jobId);
     for (const job of jobs) {
       job.claimedAt = -Infinity;
-      if (job.lease.isRenewing) job.lease.isAskedAgain = true;
+      if (job.lease.isRenewing) job.lease.mustRenewAgain = true;
       else if (this.options.renew) {
         job.lease.renewAt = AT_ONCE;
-        this.attendAt(AT_ONCE);
+        this.noteDeadline(AT_ONCE);
       }
     }
     return jobs.length > 0;

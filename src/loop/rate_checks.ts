@@ -6,7 +6,7 @@
 import type { BrokerQueue } from "../broker.ts";
 import type { DrainBudget } from "./budget/budget.ts";
 import type { Loop } from "./loop.ts";
-import { gapMsOf, isLimitInDoubt, mayHaveKeyRate } from "./polling.ts";
+import { mayHaveKeyRate, needsBacklogCheck, rateIntervalMs } from "./polling.ts";
 import type { QueueState } from "./queue_state.ts";
 
 export class RateChecks {
@@ -19,15 +19,15 @@ export class RateChecks {
     this.#budget = budget;
   }
 
-  /** True if `ask` has a question to send. */
+  /** True if `askBroker` has a question to send. */
   get areDue(): boolean {
     const { queues } = this.#budget;
-    return queues.some(isLimitInDoubt) || queues.some(this.#needsKeyRates);
+    return queues.some(needsBacklogCheck) || queues.some(this.#needsKeyRates);
   }
 
-  ask(): void {
+  askBroker(): void {
     const { queues } = this.#budget;
-    for (const queue of queues.filter(isLimitInDoubt)) void this.#checkBacklog(queue);
+    for (const queue of queues.filter(needsBacklogCheck)) void this.#checkBacklog(queue);
     for (const queue of queues.filter(this.#needsKeyRates)) void this.#readKeyRates(queue);
   }
 
@@ -38,24 +38,25 @@ export class RateChecks {
     queue.holdsNoLease &&
     mayHaveKeyRate(queue) &&
     !this.#askedForKeyRates.has(queue) &&
-    this.#budget.waitsFor(queue) &&
+    this.#budget.awaitsDueJob(queue) &&
     (queue.hadKeys || !this.#budget.waiting.waitsForDelay(queue.limits.leaseMs, queue.dueInMs));
 
   /** Never rejects. Without a reply, the jobs are left to the next drain. */
   async #readKeyRates(queue: QueueState): Promise<void> {
     this.#askedForKeyRates.add(queue);
-    const limits = await this.#toAsk(queue)
+    const limits = await this.#queueIfAffordable(queue)
       ?.limitedKeys?.()
       .catch(() => []);
-    queue.keyGapMs = Math.max(0, ...(limits ?? []).map(gapMsOf));
+    queue.keyGapMs = Math.max(0, ...(limits ?? []).map(rateIntervalMs));
     this.#loop.changed();
   }
 
   /** Returns the broker's queue, if the budget has room for a question. */
-  #toAsk(queue: QueueState): BrokerQueue | undefined {
+  #queueIfAffordable(queue: QueueState): BrokerQueue | undefined {
     const { requests, isRemote } = this.#budget;
     // The broker may need a second request to load its script.
-    if (!requests.has(isRemote ? 2 + requests.keptForVerdicts() + requests.promised : 0)) return undefined;
+    if (!requests.has(isRemote ? 2 + requests.keptForVerdicts() + requests.owedToHandlers : 0))
+      return undefined;
     return this.#loop.brokerQueues.find(({ name }) => name === queue.name);
   }
 
@@ -63,7 +64,7 @@ export class RateChecks {
   async #checkBacklog(queue: QueueState): Promise<void> {
     queue.hasBacklog = true;
     try {
-      const sizes = await this.#toAsk(queue)?.sizes?.();
+      const sizes = await this.#queueIfAffordable(queue)?.sizes?.();
       queue.hasBacklog = sizes?.ready !== 0;
     } catch {
       // Assume a backlog. A needless wait does less harm than leaving jobs behind.

@@ -13,9 +13,9 @@ import type { WaitClock } from "../util/wait_clock.ts";
 export interface Lease {
   readonly id: string;
   /** The jobs under it that are not settled. The lease ends with the last of them. */
-  open: number;
+  openJobs: number;
   /** How many of them have a verdict in flight. */
-  settling: number;
+  settlingJobs: number;
   /** When the reply to its claim came. */
   readonly receivedAt: number;
   /** When the worker gives it up. */
@@ -26,12 +26,12 @@ export interface Lease {
   renewAt: number;
   isRenewing: boolean;
   /** True if a renewal is in flight whose reply may miss a job that was cancelled. */
-  isAskedAgain: boolean;
+  mustRenewAgain: boolean;
   /**
    * True if it expired while the event loop was blocked, and the broker has not said yet whether it still
    * holds.
    */
-  isLate: boolean;
+  mayBeExpired: boolean;
   isLost: boolean;
   /** The longest time for which the event loop was blocked while it was held. */
   blockedMs: number;
@@ -40,7 +40,7 @@ export interface Lease {
 /** How the loop has to treat a delivery. The runner reads that from what the job has stored. */
 export interface JobTraits {
   /** True if no event reports that it was settled or lost. */
-  readonly isSilent: boolean;
+  readonly emitsNoEvents: boolean;
   /** True if it may kill the worker, so that it has to run alone. See last_chances.ts. */
   readonly isLastChance: boolean;
   /** Set if it did not fit into the rest of an earlier drain. `release` makes the broker forget that. */
@@ -49,7 +49,7 @@ export interface JobTraits {
     | undefined;
 }
 
-export const ORDINARY_JOB: JobTraits = { isSilent: false, isLastChance: false, overrun: undefined };
+export const ORDINARY_JOB: JobTraits = { emitsNoEvents: false, isLastChance: false, overrun: undefined };
 
 /** A job that the worker has claimed and not settled. */
 export interface HeldJob {
@@ -117,7 +117,7 @@ export interface OutgoingVerdict extends Settlement {
   /** How many characters it carries besides the decision. */
   readonly size: number;
   readonly job: HeldJob;
-  readonly since: number;
+  readonly decidedAt: number;
 }
 
 /** A running job that saves its work with the broker. */

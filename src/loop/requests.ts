@@ -4,16 +4,16 @@
  * @module
  */
 
-import { renewalWorthwhile } from "./lease_times.ts";
+import { isWorthRenewing } from "./lease_times.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Claim, HeldJob, Request } from "./records.ts";
 import { type Lease, type OutgoingSave, type OutgoingVerdict, verdictSize } from "./records.ts";
 import { AT_ONCE, NEVER } from "./times.ts";
 
 /** The most verdicts that one request carries. */
-const MAX_SETTLE = 1_000;
+const MAX_VERDICTS = 1_000;
 /** The most characters of results, new jobs and saved texts in one request. A single job may have more. */
-const MAX_WORK_SIZE = 500_000;
+const MAX_PAYLOAD_SIZE = 500_000;
 /** The shortest time between two renewals that travel with saves, in milliseconds. Each costs commands. */
 const CANCEL_CHECK_MS = 250;
 
@@ -23,18 +23,18 @@ const NO_SAVES: readonly OutgoingSave[] = [];
  * Returns the verdicts that the next request can take. Those whose lease is being renewed wait, so that the
  * two never race. Without `exchange`, all wait for the reply to the verdicts in flight.
  */
-export function sendable(queue: QueueState): readonly OutgoingVerdict[] {
+export function sendableVerdicts(queue: QueueState): readonly OutgoingVerdict[] {
   if (!hasSendable(queue)) return [];
   const ready = isRenewing(queue)
     ? queue.verdicts.filter(({ job }) => !job.lease.isRenewing)
     : queue.verdicts;
-  const light = fittingRequest(ready);
-  return light.length > MAX_SETTLE ? light.slice(0, MAX_SETTLE) : light;
+  const light = itemsThatFit(ready);
+  return light.length > MAX_VERDICTS ? light.slice(0, MAX_VERDICTS) : light;
 }
 
 /** True if there are sendable verdicts. Does not collect them, because `decide` asks before each start. */
 export function hasSendable(queue: QueueState): boolean {
-  if (!queue.can.exchanges && queue.hasVerdictsInFlight) return false;
+  if (!queue.can.exchange && queue.hasVerdictsInFlight) return false;
   if (!isRenewing(queue)) return queue.verdicts.length > 0;
   return queue.verdicts.some(({ job }) => !job.lease.isRenewing);
 }
@@ -45,13 +45,13 @@ function isRenewing(queue: QueueState): boolean {
 
 /** Removes and returns the verdicts that the next request takes. */
 export function takeVerdicts(queue: QueueState): readonly OutgoingVerdict[] {
-  const taken = sendable(queue);
+  const taken = sendableVerdicts(queue);
   if (taken.length === queue.verdicts.length) queue.verdicts = [];
   else {
     const isTaken = new Set(taken);
     queue.verdicts = queue.verdicts.filter((one) => !isTaken.has(one));
   }
-  for (const { job } of taken) job.lease.settling += 1;
+  for (const { job } of taken) job.lease.settlingJobs += 1;
   return taken;
 }
 
@@ -63,14 +63,14 @@ export function takeSaves(queue: QueueState, beside: readonly OutgoingVerdict[])
     return { job, save, size: verdictSize(save.verdict) };
   });
   const besideSize = beside.reduce((sum, { size }) => sum + size, 0);
-  const taken = fittingRequest(saves, besideSize);
+  const taken = itemsThatFit(saves, besideSize);
   for (const { job } of taken) queue.saves.delete(job);
   return taken;
 }
 
 /** Makes the renewals of these jobs due. Workers without a watch learn of a cancel only from them. */
 export function renewWithSaves(queue: QueueState, saves: readonly OutgoingSave[], now: number): void {
-  if (!(queue.worker.isDrain || queue.can.waits) || !queue.options.renew) return;
+  if (!(queue.worker.isDrain || queue.can.longPoll) || !queue.options.renew) return;
   for (const { job } of saves) {
     const lease = queue.leases.find(({ id }) => id === job.delivery.leaseId);
     if (lease === undefined || lease.isRenewing || !job.awaitsSave) continue;
@@ -85,8 +85,8 @@ export function takeRenewals(queue: QueueState, now: number, isSentAnyway: boole
   const taken = queue.leases.filter(
     (lease) =>
       !lease.isRenewing &&
-      lease.settling < lease.open &&
-      (lease.renewAt <= now || (isSentAnyway && renewalWorthwhile(now, lease.sentAt, leaseMs))),
+      lease.settlingJobs < lease.openJobs &&
+      (lease.renewAt <= now || (isSentAnyway && isWorthRenewing(now, lease.sentAt, leaseMs))),
   );
   for (const lease of taken) {
     lease.isRenewing = true;
@@ -96,12 +96,12 @@ export function takeRenewals(queue: QueueState, now: number, isSentAnyway: boole
 }
 
 /** Returns the first items that fit into a request. One that is too large gets a request without others. */
-function fittingRequest<T extends { readonly size: number }>(items: readonly T[], taken = 0): readonly T[] {
+function itemsThatFit<T extends { readonly size: number }>(items: readonly T[], taken = 0): readonly T[] {
   let size = taken;
   const end = items.findIndex((item) => {
     const isFirst = size === 0;
     size += item.size;
-    return !isFirst && size > MAX_WORK_SIZE;
+    return !isFirst && size > MAX_PAYLOAD_SIZE;
   });
   return end < 0 ? items : items.slice(0, end);
 }
@@ -110,7 +110,7 @@ function fittingRequest<T extends { readonly size: number }>(items: readonly T[]
 
 export function addRequest(queue: QueueState, request: Request): void {
   queue.requests.push(request);
-  queue.attendAt(request.deadline);
+  queue.noteDeadline(request.deadline);
 }
 
 /** Call when a claim is sent. Its reply says when to poll next. */
@@ -119,8 +119,8 @@ export function beginClaim(queue: QueueState, claim: Claim, sentAt: number): voi
   queue.pollAt = NEVER;
   queue.lateClaimAt = NEVER;
   queue.expectsWake = false;
-  queue.wasStuck = false;
-  queue.toRetake = queue.toRetake ? undefined : 0;
+  queue.lackedSlots = false;
+  queue.jobsToReclaim = queue.jobsToReclaim ? undefined : 0;
   queue.foundEmpty = false;
   if (queue.retryAt <= sentAt) queue.retryAt = NEVER;
 }
@@ -130,8 +130,8 @@ export function removeRequest(queue: QueueState, request: Request): boolean {
   const index = queue.requests.indexOf(request);
   if (index < 0) return false;
   queue.requests.splice(index, 1);
-  queue.attentionAt = AT_ONCE;
-  for (const { job } of request.verdicts) job.lease.settling -= 1;
+  queue.nextDeadlineAt = AT_ONCE;
+  for (const { job } of request.verdicts) job.lease.settlingJobs -= 1;
   return true;
 }
 
@@ -139,7 +139,7 @@ export function removeRequest(queue: QueueState, request: Request): boolean {
  * Call when verdicts could not be sent. They are sent again, before all others. Returns the jobs whose
  * lease has ended meanwhile.
  */
-export function putBack(queue: QueueState, verdicts: readonly OutgoingVerdict[]): HeldJob[] {
+export function putVerdictsBack(queue: QueueState, verdicts: readonly OutgoingVerdict[]): HeldJob[] {
   const again = verdicts.filter(({ job }) => !job.lease.isLost);
   if (again.length > 0) queue.verdicts = [...again, ...queue.verdicts];
   return verdicts.filter(({ job }) => job.lease.isLost).map(({ job }) => job);

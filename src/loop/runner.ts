@@ -16,7 +16,7 @@ import type { CallView, JobView, RequestView } from "./views.ts";
  */
 export interface Runner<Call extends CallView = CallView> {
   /**
-   * Calls the handler with these jobs, and tells `claimSize.ran` how long each took. Returns the time when
+   * Calls the handler with these jobs, and tells `claimSize.noteJobTime` how long each took. Returns the time when
    * it hands control back.
    */
   start(jobs: readonly JobView[], now: number): number;
@@ -33,7 +33,7 @@ export interface Runner<Call extends CallView = CallView> {
   /** Returns how the loop has to treat a delivery. Default: as an ordinary job. */
   traitsOf?(delivery: Delivery): JobTraits;
   /**
-   * Takes the jobs of each claim, even if there are none. It gives each a verdict, or passes it to `lineUp`
+   * Takes the jobs of each claim, even if there are none. It gives each a verdict, or passes it to `addWaiting`
    * of the state, as the default does. Returns in how many milliseconds it needs another claim.
    */
   admit?(jobs: readonly JobView[], reply: ClaimReply, now: number): number;
@@ -44,5 +44,5 @@ export interface Runner<Call extends CallView = CallView> {
    *
    * @param verdict Set if the broker has confirmed it, in this reply.
    */
-  left?(job: JobView, verdict?: Verdict, reply?: ExchangeReply): void;
+  onJobGone?(job: JobView, verdict?: Verdict, reply?: ExchangeReply): void;
 }

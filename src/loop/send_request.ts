@@ -10,7 +10,7 @@ import type { Claim, OutgoingSave, Request } from "./records.ts";
 export type RequestParts = Pick<Request, "verdicts" | "saves" | "renew" | "claim" | "abandon">;
 
 /** Returns the broker's method that takes all parts of a request. */
-export function verbOf(
+export function brokerMethodOf(
   { verdicts, saves, renew, claim, abandon }: RequestParts,
   exchanges: boolean,
 ): Request["verb"] {

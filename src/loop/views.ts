@@ -11,7 +11,7 @@ import type { JobCosts } from "./budget/job_costs.ts";
 import type { Budget } from "./budget/questions.ts";
 import type { RequestBudget } from "./budget/request_budget.ts";
 import type { TimeBudget } from "./budget/time_budget.ts";
-import type { Waiting } from "./budget/waiting.ts";
+import type { WaitPolicy } from "./budget/waiting.ts";
 import type { ClaimSize } from "./claim_size.ts";
 import type { QueueState } from "./queue_state.ts";
 import {
@@ -47,12 +47,12 @@ export interface RequestView extends Readonly<Request> {
   readonly claim: Readonly<Claim> | undefined;
 }
 
-interface LinkView extends Readonly<Chained> {
-  readonly before: LinkView | undefined;
-  readonly after: LinkView | undefined;
+interface ListNodeView extends Readonly<Chained> {
+  readonly before: ListNodeView | undefined;
+  readonly after: ListNodeView | undefined;
 }
 
-export interface CallView extends Readonly<Omit<HandlerCall, keyof Chained>>, LinkView {
+export interface CallView extends Readonly<Omit<HandlerCall, keyof Chained>>, ListNodeView {
   readonly held: readonly JobView[];
 }
 
@@ -61,17 +61,17 @@ export const CallView: new (held: readonly JobView[], startedAt: number) => Call
 
 // --- state ---
 
-type QueueFact = "options" | "limits" | "can" | "upkeep" | "canAfford" | "roomAt";
-type UnstartedVerb = "lineUp" | "skip" | "release" | "stopTaking";
+type QueueGetter = "options" | "limits" | "can" | "upkeep" | "canAfford" | "roomAt";
+type UnstartedVerb = "addWaiting" | "skip" | "release" | "stopTaking";
 type CallVerb = "addCall" | "markStarted" | "saveBy" | "dropSave" | "removeCall" | "chargeCall";
 type EndVerb = "addVerdict" | "setAck" | "setPendingEnd" | "markNeedsPerson" | "forgetJob";
-type WatchVerb = "setWatched" | "takeWake" | "pollNow" | "movePoll" | "wake" | "recheck";
-type UpkeepVerb = "noteUpkeep" | "beginErrand" | "endErrand";
+type WatchVerb = "setWatched" | "takeWake" | "pollNow" | "movePoll" | "wake" | "checkForCancel";
+type UpkeepVerb = "noteUpkeep" | "beginSideRequest" | "endSideRequest";
 
 export interface QueueView<Call extends CallView = CallView>
-  extends View<QueueState<Call>, QueueFact | UnstartedVerb | CallVerb | EndVerb | WatchVerb | UpkeepVerb> {
+  extends View<QueueState<Call>, QueueGetter | UnstartedVerb | CallVerb | EndVerb | WatchVerb | UpkeepVerb> {
   readonly worker: WorkerView;
-  readonly claimSize: View<ClaimSize, "ran">;
+  readonly claimSize: View<ClaimSize, "noteJobTime">;
   readonly leases: readonly Readonly<Lease>[];
   readonly waiting: readonly JobView[];
   readonly lastChances: readonly JobView[];
@@ -82,22 +82,23 @@ export interface QueueView<Call extends CallView = CallView>
 
 type WorkerVerb = "pollAgain" | "onUnopened" | "handlerReturnedAfter" | "takeBlockedMs";
 
-export interface WorkerView extends View<WorkerState<QueueState>, "inEmptyContext" | "apart" | WorkerVerb> {
+export interface WorkerView
+  extends View<WorkerState<QueueState>, "inEmptyContext" | "runDetached" | WorkerVerb> {
   readonly queues: readonly QueueView[];
 }
 
 // --- a drain's budget ---
 
-type BudgetFact = "refusesStep" | "hasRoomForQueue" | "nextMemo";
+type BudgetGetter = "refusesStep" | "hasRoomForQueue" | "nextMemo";
 type BudgetVerb = "recallMemo" | "opened" | "noteError" | "countStep";
-type ReserveVerb = "putAside" | "freeSetAside" | "withSetAside" | "reserveForUpkeep" | "upkeepTurns";
-type FetchVerb = "untilFetchFits" | "takeFetch" | "countRedirect" | "hitLimit" | "close";
+type ReserveVerb = "putAside" | "freeSetAside" | "withSetAside" | "reserveForUpkeep" | "upkeepLock";
+type FetchVerb = "untilFetchFits" | "takeFetch" | "countRedirect" | "noteLimitHit" | "close";
 
 /** The methods of `Budget` take a `QueueState`, so only the loop can call them. */
-export interface BudgetView extends View<DrainBudget, BudgetFact | BudgetVerb | keyof Budget<QueueState>> {
+export interface BudgetView extends View<DrainBudget, BudgetGetter | BudgetVerb | keyof Budget<QueueState>> {
   readonly time: View<TimeBudget, "beginOpening">;
   readonly requests: View<RequestBudget, "has" | "keptForLeases" | ReserveVerb | FetchVerb>;
   readonly connections: View<Connections, "run" | "onAborted">;
-  readonly waiting: View<Waiting, "waitsForDelay" | "countPoll">;
+  readonly waiting: View<WaitPolicy, "waitsForDelay" | "countPoll">;
   readonly costsOf: (queue: QueueView) => View<JobCosts>;
 }

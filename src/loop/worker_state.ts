@@ -4,12 +4,12 @@
  * @module
  */
 import type { InContext } from "../platform.ts";
-import { BlockWatch, LONGEST_TURN_MS } from "./block_watch.ts";
+import { BlockWatch, MAX_TICK_MS } from "./block_watch.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
 import type { Budget } from "./budget/questions.ts";
 
 /** The part of `QueueState` that its worker needs. */
-interface QueueFacts {
+interface QueueSummary {
   readonly name: string;
   readonly calls: { readonly size: number };
   readonly heldCount: number;
@@ -18,10 +18,10 @@ interface QueueFacts {
   readonly holdsNoLease: boolean;
   stoppedTaking: BudgetEnd | "empty" | undefined;
   pollNow(): void;
-  wasBlocked(ms: number, now: number): void;
+  noteBlock(ms: number, now: number): void;
 }
 
-export class WorkerState<Queue extends QueueFacts> {
+export class WorkerState<Queue extends QueueSummary> {
   readonly queues: Queue[] = [];
   readonly budget: Budget<Queue> | undefined;
   /**
@@ -31,17 +31,17 @@ export class WorkerState<Queue extends QueueFacts> {
    */
   phase: "running" | "stopping" | "interrupting" | "flushing" = "running";
   /** The queues that need the worker for themselves. The first of them has it. See last_chances.ts. */
-  readonly aloneLine: Queue[] = [];
+  readonly isolatedQueues: Queue[] = [];
   /** The number of last chances in hand that do not run. Nothing else may start: it could kill the worker. */
   idleLastChances = 0;
-  /** How long last chances have run since the other queues had a turn, in milliseconds. */
-  aloneMs = 0;
+  /** How long last chances have run since the other queues had a time slice, in milliseconds. */
+  isolatedMs = 0;
   /** Handlers start in it. The loop itself has the context of the request or job that last woke it. */
   readonly inEmptyContext: InContext | undefined;
   /** Calls the app's other functions in it, if the platform can enter it at once. */
-  readonly apart = <T>(run: () => T): T =>
+  readonly runDetached = <T>(run: () => T): T =>
     this.inEmptyContext?.(() => true) === true ? (this.inEmptyContext(run) as T) : run();
-  readonly blocks = new BlockWatch();
+  readonly eventLoop = new BlockWatch();
   /** How long the event loop was blocked, if no event has reported it yet. */
   #blockedMs = 0;
   /** True if the last handler that was called kept the event loop busy for long. */
@@ -62,11 +62,11 @@ export class WorkerState<Queue extends QueueFacts> {
    * another chance.
    */
   noticeBlock(now: number): void {
-    const ms = this.blocks.notice(now);
+    const ms = this.eventLoop.takeBlockedMs(now);
     if (ms === undefined) return;
     // If no handler runs, the whole machine was paused.
     if (this.running > 0) this.#blockedMs = Math.max(this.#blockedMs, ms);
-    for (const queue of this.queues) queue.wasBlocked(ms, now);
+    for (const queue of this.queues) queue.noteBlock(ms, now);
   }
 
   /** Returns the longest block of the event loop since the last call, in milliseconds. */
@@ -79,7 +79,7 @@ export class WorkerState<Queue extends QueueFacts> {
 
   /** Call with the time that a handler took to hand control back. */
   handlerReturnedAfter(ms: number): void {
-    this.isComputing = ms >= LONGEST_TURN_MS;
+    this.isComputing = ms >= MAX_TICK_MS;
   }
 
   /** Has `listener` called when a queue that is not open has new jobs. */
@@ -107,7 +107,7 @@ export class WorkerState<Queue extends QueueFacts> {
   }
 
   /** True if the drain must not give up on its broker: no other would start until its handlers have ended. */
-  get mustGoOn(): boolean {
+  get mustOutlastOutage(): boolean {
     return this.budget?.kind === "lasting" && this.running > 0;
   }
 
@@ -117,7 +117,7 @@ export class WorkerState<Queue extends QueueFacts> {
       (queue) =>
         queue.heldCount > 0 ||
         queue.calls.size > 0 ||
-        (queue.takesJobs && (!queue.wasEmpty || this.budget?.waitsFor(queue))),
+        (queue.takesJobs && (!queue.wasEmpty || this.budget?.awaitsDueJob(queue))),
     );
   }
 

@@ -9,7 +9,7 @@
 
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import { NOTHING_SPENT } from "../loop/budget/planning.ts";
-import { OUTAGE_MS } from "../loop/outage.ts";
+import { TOLERATED_OUTAGE_MS } from "../loop/outage.ts";
 import type { Platform } from "../platform.ts";
 import { sleep, withDeadline } from "../util/async.ts";
 import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../worker/drain/drain.ts";
@@ -30,7 +30,7 @@ const LEAST_REQUESTS = 12;
  */
 const FAILED_CHECK_REQUESTS = 4;
 /** The pauses before a failed check is repeated, in milliseconds. */
-const CHECK_PAUSES_MS = [200, OUTAGE_MS];
+const CHECK_PAUSES_MS = [200, TOLERATED_OUTAGE_MS];
 
 /**
  * Calls `run` for each partition that the budget has room for, and adds up the reports.

@@ -54,7 +54,7 @@ export class SharedRequests {
     });
   }
 
-  /** @param isBusy true to collect the calls of this whole turn of the event loop. */
+  /** @param isBusy true to collect the calls of this whole tick of the event loop. */
   #plan(isBusy: boolean): void {
     if (this.#isPlanned || this.#waiting.length === 0) return;
     this.#isPlanned = true;

@@ -54,7 +54,7 @@ export class HandOver implements LocalWorker {
         this.#broker.together?.(() => {
           sent = send();
           // The reply must not carry the caller's context into the loop.
-          state.worker.apart(() => outsideHandlers(platform, sendClaim));
+          state.worker.runDetached(() => outsideHandlers(platform, sendClaim));
         });
       } finally {
         isPairing = false;
@@ -66,7 +66,7 @@ export class HandOver implements LocalWorker {
       this.#expected = job.id;
       this.#results.set(job.id, undefined);
     }
-    state.worker.apart(changed);
+    state.worker.runDetached(changed);
     return sent as T;
   }
 

@@ -10,7 +10,7 @@
 import type { BrokerQueue, HistoryWrite } from "../broker.ts";
 import type { DrainEnd } from "../job/running/job_budget.ts";
 import type { LogSink } from "../log.ts";
-import { reportedAs } from "../loop/events.ts";
+import { eventKind } from "../loop/events.ts";
 import type { BudgetView, QueueView, RequestView } from "../loop/views.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
@@ -99,16 +99,16 @@ export class HistoryRecorder {
     // The polls of an idle worker do not count. Hours of them would end up in the next job's minute.
     else if (!this.isBehind) this.#noted.claims = events.counters.claims;
 
-    const mayBeLast = verdicts.length > 0 && state.unfinished === 0;
+    const mayBeLast = verdicts.length > 0 && state.unfinishedJobs === 0;
     const isNewPeriod = now >= this.#periodEndsAt;
-    const most = claim && state.claimSize.lastFull ? MAX_NOTES.afterFullClaim : MAX_NOTES.otherwise;
+    const most = claim && state.claimSize.wasLastClaimFull ? MAX_NOTES.afterFullClaim : MAX_NOTES.otherwise;
     if (!isNewPeriod && !(mayBeLast && this.#notesInPeriod < most)) return undefined;
     // During a long job, a note shows that the queue still has a worker.
     const isHeartbeat = state.calls.size > 0 && now - this.#notedAt >= MINUTE_MS;
     if (!isHeartbeat && !this.isBehind) return undefined;
     if (isNewPeriod) this.#periodEndsAt = now + PERIOD_MS;
     this.#notesInPeriod = isNewPeriod ? 1 : this.#notesInPeriod + 1;
-    if (state.unfinished > 0) return this.#send(null, now);
+    if (state.unfinishedJobs > 0) return this.#send(null, now);
     const end = state.stoppedTaking ?? (claim ? "empty" : state.roomAt(now));
     return this.#send(typeof end === "string" ? end : "empty", now);
   }
@@ -192,7 +192,7 @@ export class HistoryRecorder {
     for (const { verdicts, claim } of this.#deps.state.requests) {
       if (claim !== undefined) counters.claims += 1;
       for (const { job, verdict } of verdicts)
-        if (!job.traits.isSilent) counters[COUNTED[reportedAs(verdict)]] += 1;
+        if (!job.traits.emitsNoEvents) counters[COUNTED[eventKind(verdict)]] += 1;
     }
     return counters;
   }

@@ -56,10 +56,10 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
   }
 
   traitsOf(delivery: Delivery): JobTraits {
-    const isSilent = isSchedule(delivery);
-    if (!isSilent && !delivery.suspect && delivery.saved === undefined) return ORDINARY_JOB;
+    const emitsNoEvents = isSchedule(delivery);
+    if (!emitsNoEvents && !delivery.suspect && delivery.saved === undefined) return ORDINARY_JOB;
     const { maxAttempts } = this.deps.context.options;
-    return { isSilent, isLastChance: isLastChance(delivery, maxAttempts), overrun: overrunOf(delivery) };
+    return { emitsNoEvents, isLastChance: isLastChance(delivery, maxAttempts), overrun: overrunOf(delivery) };
   }
 
   admit(jobs: readonly JobView[], reply: ClaimReply, now: number): number {
@@ -68,7 +68,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     if (jobs.length > 0) {
       this.unixOffsetMs = platform.wallNow() - now;
       for (const job of jobs)
-        if (!this.#schedules.adopts(job) && !this.finishUnrun(job, now)) state.lineUp(job);
+        if (!this.#schedules.adopts(job) && !this.finishUnrun(job, now)) state.addWaiting(job);
       this.keys.putBack(now);
     }
     return this.#schedules.claimed(reply);
@@ -117,7 +117,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     }
   }
 
-  left(job: JobView, verdict?: Verdict, reply?: ExchangeReply): void {
+  onJobGone(job: JobView, verdict?: Verdict, reply?: ExchangeReply): void {
     const { delivery } = job;
     if (verdict === undefined) this.lateSuccesses.lost(job);
     this.earlyRetries.left(job, verdict);

@@ -191,9 +191,9 @@ export function contextOf(
     leave: (job, error) => runner().leave(job, error),
     mayBeLost: ({ leaseId, work }) => {
       // A broker that stores no leases may deliver a job twice. Only the first save reveals that.
-      if (!state.can.fenced && !work.wasStored) return true;
+      if (!state.can.renewExpired && !work.wasStored) return true;
       const lease = state.leases.find(({ id }) => id === leaseId);
-      return lease === undefined || lease.isLate || lease.deadline <= platform.now();
+      return lease === undefined || lease.mayBeExpired || lease.deadline <= platform.now();
     },
   };
 }

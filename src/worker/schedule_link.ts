@@ -70,7 +70,7 @@ export class ScheduleLink implements ScheduleHost {
 
   inTurn<T>(work: () => Promise<T>): Promise<T> {
     const { budget } = this.#deps;
-    return budget?.isRemote ? budget.requests.upkeepTurns.run(work) : work();
+    return budget?.isRemote ? budget.requests.upkeepLock.run(work) : work();
   }
 
   goesFirst(requests: number): boolean {

@@ -63,7 +63,7 @@ export class SharedPolls {
     const polled = this.#queues.get(event.queue) as PolledQueue;
     const { state } = polled;
     polled.surveyAt = NEVER;
-    if (event.type === "claimed" || !state.isResting || state.dueInMs <= event.nextLookMs) return;
+    if (event.type === "claimed" || !state.isBetweenPolls || state.dueInMs <= event.nextLookMs) return;
     // The short gaps after a job are the queue's own.
     if (gapMsOf(state, state.emptyPolls) < gapMsOf(state)) return;
     if (polled.ownPolls > 0) polled.ownPolls -= 1;
@@ -94,7 +94,7 @@ export class SharedPolls {
 
   /** Surveys the queues that are due at this time, with all that would be due before their next survey. */
   async #poll(at: number): Promise<void> {
-    const resting = [...this.#queues.values()].filter(({ state }) => state.isResting);
+    const resting = [...this.#queues.values()].filter(({ state }) => state.isBetweenPolls);
     const first = resting.find(({ surveyAt }) => surveyAt <= at);
     const until = first ? this.#deps.platform.now() + gapMsOf(first.state) : at;
     const asked = resting.filter(({ surveyAt }) => surveyAt <= until);
@@ -104,9 +104,9 @@ export class SharedPolls {
     // With a jitter for each queue, the shortest of their gaps would count.
     const random = this.#deps.platform.random();
     for (const [index, polled] of asked.entries())
-      if (polled.state.isResting) this.#record(polled, outlooks?.[index], random);
+      if (polled.state.isBetweenPolls) this.#record(polled, outlooks?.[index], random);
     this.#firesAt = NEVER;
-    for (const { state, surveyAt } of this.#queues.values()) if (state.isResting) this.#wakeAt(surveyAt);
+    for (const { state, surveyAt } of this.#queues.values()) if (state.isBetweenPolls) this.#wakeAt(surveyAt);
     this.#changed();
   }
 

@@ -152,7 +152,7 @@ function withOwnWork(
       ...(keepDone === undefined ? {} : { keep: { ...keepDone, result }, saved: job.unsaved }),
     };
   }
-  if (!state.can.saves) return verdict;
+  if (!state.can.save) return verdict;
   const error = errorOf(outcome);
   if (error !== undefined && verdict.kind !== "release") {
     const { attempt } = job;

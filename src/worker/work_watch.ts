@@ -93,7 +93,7 @@ export class WorkWatch {
    */
   #checkCancelled(jobId: string): void {
     const { state, changed } = this.#deps;
-    if (!state.recheck(jobId)) return;
+    if (!state.checkForCancel(jobId)) return;
     for (const call of state.calls.all())
       if (call.jobs[0]?.delivery.id === jobId) call.jobs[0].engine?.notify?.();
     changed();

@@ -41,7 +41,8 @@ export class WorkerLoop extends Loop implements RunningJobs {
     // For a single queue, a survey would save no request, and add one before each job that it finds.
     if (sharedPolls && broker.survey && queues.length > 1)
       this.#sharedPolls = new sharedPolls(deps, this.changed);
-    if (log) events.on(new FailureLog(platform, (...line) => this.state.apart(() => log(...line))).listener);
+    if (log)
+      events.on(new FailureLog(platform, (...line) => this.state.runDetached(() => log(...line))).listener);
   }
 
   /**
@@ -117,8 +118,8 @@ export class WorkerLoop extends Loop implements RunningJobs {
     const { can } = runner.deps.state;
     this.#sharedPolls?.add(workerQueue, runner.deps.state, events);
     // Claims that wait at the broker bring new jobs themselves.
-    if (watch && supports(broker, "wake") && !can.waits) runner.watch = new watch(runner.deps);
-    if (handOver && broker.together && can.exchanges)
+    if (watch && supports(broker, "wake") && !can.longPoll) runner.watch = new watch(runner.deps);
+    if (handOver && broker.together && can.exchange)
       runner.handOver = new handOver(broker, consumer, runner.deps);
   }
 
@@ -151,7 +152,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
 
   #newRecorder(queue: BrokerQueue, state: QueueView, events: QueueEvents): HistoryRecorder | undefined {
     const { broker, platform, history, log, budget } = this.#deps;
-    if (!history || !state.can.exchanges || !hasHistory(broker, queue)) return undefined;
+    if (!history || !state.can.exchange || !hasHistory(broker, queue)) return undefined;
     this.#writer ??= this.#deps.writer ?? newWriter(platform);
     const recorder = new HistoryRecorder({
       platform,

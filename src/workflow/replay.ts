@@ -304,7 +304,7 @@ export class Replay implements FunctionState {
     this.#isInTurn = false;
   }
 
-  /** Resolves in a later turn of the event loop, when no promise has a callback left to run. */
+  /** Resolves in a later tick of the event loop, when no promise has a callback left to run. */
   #quiet(): Promise<void> {
     const { platform } = this.#host;
     return new Promise((resolve) =>

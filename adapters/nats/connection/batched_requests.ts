@@ -11,7 +11,7 @@ import type { JetStreamApi, MessageQuery, StoredMessage } from "./jetstream_api.
 /** The server cuts a connection that has more than 64 MB to receive, and a message can have 1 MB. */
 export const MAX_READS = 40;
 const MAX_OTHERS = 1_000;
-/** A batch stays open for this many turns of the microtask queue. */
+/** A batch stays open for this many ticks of the microtask queue. */
 const GATHER_TURNS = 8;
 
 type Send<Item, Result> = (

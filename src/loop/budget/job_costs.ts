@@ -12,28 +12,28 @@
  *
  * @module
  */
-import type { Measured } from "../claim_size.ts";
+import type { EarlierJobStats } from "../claim_size.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall } from "../records.ts";
-import { fromMemo, type Memo, toMemo, turnIn, withTurn } from "./memo.ts";
-import { hasLoneExtreme, joinPeaks, NO_PEAK, type Peak } from "./peak.ts";
+import { fromMemo, type Memo, rotationIn, toMemo, withRotation } from "./memo.ts";
+import { hasOutlier, joinPeaks, NO_PEAK, type Peak } from "./peak.ts";
 import type { CallCost, DrainLimits } from "./planning.ts";
 
 /** The weight of the newest job in the average. */
-const WEIGHT = 0.3;
+const EMA_WEIGHT = 0.3;
 /** The range of hidden requests per job that is assumed, and the share of them that the next drain keeps. */
-const HIDDEN = { least: 0.1, most: 16, kept: 0.98 } as const;
+const HIDDEN_REQUESTS = { least: 0.1, most: 16, kept: 0.98 } as const;
 /**
  * An unknown job is planned with these requests, or with this share of a small budget. The guess falls to
  * zero while `jobs` jobs end. Only some of them may be from earlier drains, because handlers change.
  */
-const GUESS = { requests: 8, share: 1 / 6, jobs: 16, earlierJobs: 10 } as const;
+const REQUEST_GUESS = { requests: 8, share: 1 / 6, jobs: 16, earlierJobs: 10 } as const;
 /** The costliest call counts with at most this share of the budget. A batch can shrink instead. */
-const PEAK_SHARE = { job: 1 / 2, batch: 1 / 5 } as const;
+const MAX_PEAK_SHARE = { job: 1 / 2, batch: 1 / 5 } as const;
 /** The share of an earlier drain's costliest call that is kept, so that an extreme one is forgotten. */
-const PEAK_KEPT = { perJob: 0.99, leastPerDrain: 0.8 } as const;
+const PEAK_DECAY = { perJob: 0.99, leastPerDrain: 0.8 } as const;
 /** A job can be told to be a lone extreme once this many have ended. */
-const JOBS_TO_COMPARE = 4;
+const MIN_JOBS_FOR_OUTLIER = 4;
 /** A batch shows only the average time of its jobs. The next one may have slower ones. */
 const BATCH_SLOWDOWN = 1.5;
 
@@ -44,18 +44,18 @@ export class JobCosts {
   /** See {@linkcode Memo.needsWholeBudget}. */
   needsWholeBudget: boolean;
   /** The number of jobs that this drain has started, and of those that it has not cut short. */
-  started = 0;
-  finished = 0;
+  startedJobs = 0;
+  finishedJobs = 0;
   /** True if a job could not start for lack of requests, at least for a while. */
   lackedRequests = false;
   /** The time per job in the largest batch, in milliseconds. In small ones, the call's own time distorts it. */
-  batchedMs: number | undefined;
+  msPerBatchedJob: number | undefined;
   #largestBatch = 2;
   #expectedRequests = 0;
   readonly #limits: DrainLimits;
-  readonly #turn: number[] | undefined;
+  readonly #rotation: number[] | undefined;
   /** The moving average of a job's requests in this drain. Undefined before the first has ended. */
-  #average: number | undefined;
+  #averageRequests: number | undefined;
   /** The costliest calls that have ended in this drain, and in earlier ones. */
   readonly #peak = { ms: NO_PEAK, requests: NO_PEAK };
   readonly #earlierPeak: { readonly ms: Peak; readonly requests: Peak };
@@ -65,17 +65,17 @@ export class JobCosts {
   constructor(memo: string | undefined, limits: DrainLimits) {
     this.#limits = limits;
     this.earlier = fromMemo(memo);
-    this.#turn = turnIn(memo);
+    this.#rotation = rotationIn(memo);
     const { peak = { ms: 0, requests: 0 }, second = peak } = this.earlier ?? {};
     this.#earlierPeak = { ms: [peak.ms, second.ms], requests: [peak.requests, second.requests] };
-    const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN.kept;
-    this.hiddenPerJob = limits.requestsPerJob ?? (hidden < HIDDEN.least ? 0 : hidden);
+    const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN_REQUESTS.kept;
+    this.hiddenPerJob = limits.requestsPerJob ?? (hidden < HIDDEN_REQUESTS.least ? 0 : hidden);
     this.needsWholeBudget = this.earlier?.needsWholeBudget ?? false;
   }
 
   /** The requests of a usual job in this drain. */
   get usualRequests(): number | undefined {
-    return this.#average === undefined ? undefined : this.#average + this.hiddenPerJob;
+    return this.#averageRequests === undefined ? undefined : this.#averageRequests + this.hiddenPerJob;
   }
 
   /** Returns the time of a usual job in this drain, in milliseconds, leaving out a lone extreme one. */
@@ -88,9 +88,9 @@ export class JobCosts {
   /** Returns the cost of the costliest recent call, leaving out a lone extreme job. */
   #costliest({ options }: QueueState, unit: "ms" | "requests", running: Peak = NO_PEAK): number {
     const peak = joinPeaks(joinPeaks(this.#peak[unit], this.#earlierPeak[unit]), running);
-    const canCompare = options.batchSize === 1 && this.#knownJobs >= JOBS_TO_COMPARE;
+    const canCompare = options.batchSize === 1 && this.#knownJobs >= MIN_JOBS_FOR_OUTLIER;
     const limit = unit === "ms" ? this.#limits.maxMs : this.#limits.maxRequests;
-    return canCompare && hasLoneExtreme(peak, limit) ? peak[1] : peak[0];
+    return canCompare && hasOutlier(peak, limit) ? peak[1] : peak[0];
   }
 
   /**
@@ -102,25 +102,25 @@ export class JobCosts {
     const peak = this.#costliest(queue, "ms", runningMs);
     const ownAverageMs = this.usualMs(queue);
     const { maxMs } = this.#limits;
-    const jobMs = Math.min(this.#peakPerJob.ms, peak, maxMs * PEAK_SHARE.job);
+    const jobMs = Math.min(this.#peakPerJob.ms, peak, maxMs * MAX_PEAK_SHARE.job);
     return {
-      first: Math.max(ownAverageMs ?? 0, jobMs, capped(peak, maxMs, queue)),
-      further: BATCH_SLOWDOWN * (this.batchedMs ?? ownAverageMs ?? this.earlier?.averageMs ?? 0),
+      first: Math.max(ownAverageMs ?? 0, jobMs, cappedPeak(peak, maxMs, queue)),
+      further: BATCH_SLOWDOWN * (this.msPerBatchedJob ?? ownAverageMs ?? this.earlier?.averageMs ?? 0),
     };
   }
 
   /** Returns the requests to plan for a call, without hidden ones. */
-  plannedRequests(queue: QueueState, maxGuess: number = GUESS.requests): CallCost {
+  plannedRequests(queue: QueueState, maxGuess: number = REQUEST_GUESS.requests): CallCost {
     const { maxRequests } = this.#limits;
     let peak = Math.max(this.#expectedRequests, Math.round(this.#costliest(queue, "requests")));
     for (const { requests } of queue.calls.all()) peak = Math.max(peak, requests);
     const known = this.#knownJobs;
     // A handler that has never made a request needs no guess.
-    const doubt = peak === 0 && known > 0 ? 0 : 1 - known / GUESS.jobs;
-    const guess = Math.floor(Math.min(maxGuess, maxRequests * GUESS.share) * doubt);
-    const perJob = Math.min(this.#peakPerJob.requests, peak, maxRequests * PEAK_SHARE.job);
-    const further = Math.max(guess, perJob, this.#average ?? this.earlier?.requestsPerJob ?? 0);
-    return { first: Math.max(further, capped(peak, maxRequests, queue)), further };
+    const doubt = peak === 0 && known > 0 ? 0 : 1 - known / REQUEST_GUESS.jobs;
+    const guess = Math.floor(Math.min(maxGuess, maxRequests * REQUEST_GUESS.share) * doubt);
+    const perJob = Math.min(this.#peakPerJob.requests, peak, maxRequests * MAX_PEAK_SHARE.job);
+    const further = Math.max(guess, perJob, this.#averageRequests ?? this.earlier?.requestsPerJob ?? 0);
+    return { first: Math.max(further, cappedPeak(peak, maxRequests, queue)), further };
   }
 
   /** Returns how many more requests the queue's running calls may make. */
@@ -128,7 +128,8 @@ export class JobCosts {
     if (queue.calls.size === 0) return 0;
     const cost = this.plannedRequests(queue, maxGuess);
     let sum = 0;
-    for (const call of queue.calls.all()) sum += Math.max(restOf(call, cost), call.requestsLeftInStep ?? 0);
+    for (const call of queue.calls.all())
+      sum += Math.max(requestsLeft(call, cost), call.requestsLeftInStep ?? 0);
     return sum;
   }
 
@@ -137,28 +138,29 @@ export class JobCosts {
     const cost = this.plannedRequests(queue);
     let sum = 0;
     for (const call of queue.calls.all())
-      sum += call.requestsLeftInStep === undefined ? restOf(call, cost) : call.requestsLeftInStep + perSave;
+      sum +=
+        call.requestsLeftInStep === undefined ? requestsLeft(call, cost) : call.requestsLeftInStep + perSave;
     return sum;
   }
 
   get #knownJobs(): number {
-    return this.finished + (this.earlier?.peak?.jobs ?? 0);
+    return this.finishedJobs + (this.earlier?.peak?.jobs ?? 0);
   }
 
-  record({ held, requests }: HandlerCall, ms: number, wasCutShort: boolean): void {
+  noteCallCost({ held, requests }: HandlerCall, ms: number, wasCutShort: boolean): void {
     if (held.some(({ traits }) => traits.overrun)) this.#expectedRequests = 0;
     const each = requests / held.length;
-    const known = this.#average ?? each;
+    const known = this.#averageRequests ?? each;
     // If a job needs more requests than those before it, plan with its full number.
-    this.#average = Math.max(each, known + WEIGHT * (each - known));
+    this.#averageRequests = Math.max(each, known + EMA_WEIGHT * (each - known));
     this.#peak.ms = joinPeaks(this.#peak.ms, [ms, 0]);
     this.#peak.requests = joinPeaks(this.#peak.requests, [requests, 0]);
     this.#peakPerJob.ms = Math.max(this.#peakPerJob.ms, ms / held.length);
     this.#peakPerJob.requests = Math.max(this.#peakPerJob.requests, each);
-    if (!wasCutShort) this.finished += held.length;
+    if (!wasCutShort) this.finishedJobs += held.length;
     if (held.length < this.#largestBatch) return;
     this.#largestBatch = held.length;
-    this.batchedMs = ms / held.length;
+    this.msPerBatchedJob = ms / held.length;
   }
 
   /** Plans with at least this many requests, until a job that an earlier drain cut short has shown its cost. */
@@ -169,37 +171,39 @@ export class JobCosts {
   /** Assumes at least this many hidden requests per job, unless their number is declared. */
   assumeHidden(perJob: number): void {
     if (this.#limits.requestsPerJob !== undefined) return;
-    this.hiddenPerJob = Math.min(HIDDEN.most, Math.max(this.hiddenPerJob, perJob));
+    this.hiddenPerJob = Math.min(HIDDEN_REQUESTS.most, Math.max(this.hiddenPerJob, perJob));
   }
 
   /** Returns the queue's next memo, or undefined if nothing is known. */
-  memo(measured: Measured): string | undefined {
+  memo(measured: EarlierJobStats): string | undefined {
     const { earlier, needsWholeBudget } = this;
-    const requestsPerJob = this.#average ?? earlier?.requestsPerJob ?? (needsWholeBudget ? 0 : undefined);
+    const requestsPerJob =
+      this.#averageRequests ?? earlier?.requestsPerJob ?? (needsWholeBudget ? 0 : undefined);
     if (requestsPerJob === undefined) return undefined;
     const { maxMs, maxRequests, requestsPerJob: declared } = this.#limits;
-    const share = Math.max(PEAK_KEPT.leastPerDrain, PEAK_KEPT.perJob ** this.finished);
-    const kept = (cost: number, limit: number): number => Math.min(cost, limit * PEAK_SHARE.job) * share;
+    const share = Math.max(PEAK_DECAY.leastPerDrain, PEAK_DECAY.perJob ** this.finishedJobs);
+    const kept = (cost: number, limit: number): number => Math.min(cost, limit * MAX_PEAK_SHARE.job) * share;
     const next = (unit: "ms" | "requests", limit: number): Peak => {
       const [most, second] = this.#earlierPeak[unit];
       return joinPeaks(this.#peak[unit], [kept(most, limit), kept(second, limit)]);
     };
     const [ms, requests] = [next("ms", maxMs), next("requests", maxRequests)];
-    const peak = { ms: ms[0], requests: requests[0], jobs: Math.min(GUESS.earlierJobs, this.#knownJobs) };
-    const hasLone = hasLoneExtreme(ms, maxMs) || hasLoneExtreme(requests, maxRequests);
+    const jobs = Math.min(REQUEST_GUESS.earlierJobs, this.#knownJobs);
+    const peak = { ms: ms[0], requests: requests[0], jobs };
+    const hasLone = hasOutlier(ms, maxMs) || hasOutlier(requests, maxRequests);
     const second = hasLone ? { ms: ms[1], requests: requests[1] } : undefined;
     const hiddenPerJob = declared === undefined ? this.hiddenPerJob : 0;
-    return withTurn(
+    return withRotation(
       toMemo({ ...measured, requestsPerJob, hiddenPerJob, needsWholeBudget, peak, second }),
-      this.#turn,
+      this.#rotation,
     );
   }
 }
 
-function restOf({ held, requests }: HandlerCall, { first, further }: CallCost): number {
+function requestsLeft({ held, requests }: HandlerCall, { first, further }: CallCost): number {
   return Math.max(0, first + further * (held.length - 1) - requests);
 }
 
-function capped(peak: number, limit: number, { options }: QueueState): number {
-  return Math.min(peak, limit * (options.batchSize > 1 ? PEAK_SHARE.batch : PEAK_SHARE.job));
+function cappedPeak(peak: number, limit: number, { options }: QueueState): number {
+  return Math.min(peak, limit * (options.batchSize > 1 ? MAX_PEAK_SHARE.batch : MAX_PEAK_SHARE.job));
 }

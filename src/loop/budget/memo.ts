@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { Measured } from "../claim_size.ts";
+import type { EarlierJobStats } from "../claim_size.ts";
 
-export interface Memo extends Measured {
+export interface Memo extends EarlierJobStats {
   readonly requestsPerJob: number;
   /** The requests per job that the platform seems to count, but the drain cannot see. */
   readonly hiddenPerJob?: number;
@@ -17,9 +17,9 @@ export interface Memo extends Measured {
   readonly second?: { readonly ms: number; readonly requests: number } | undefined;
 }
 
-const MEMO =
+const MEMO_PATTERN =
   /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?$/;
-const TURN = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
+const ROTATION_PATTERN = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
 
 /** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
 export function toMemo(memo: Memo): string {
@@ -34,7 +34,7 @@ export function toMemo(memo: Memo): string {
 
 /** Reads a memo. Returns undefined if there is none or if it has another form. */
 export function fromMemo(memo = ""): Memo | undefined {
-  const match = MEMO.exec(memo.replace(TURN, ""));
+  const match = MEMO_PATTERN.exec(memo.replace(ROTATION_PATTERN, ""));
   if (match === null) return undefined;
   const [averageMs, prefetch, requestsPerJob] = match.slice(1).map(Number) as [number, number, number];
   if (prefetch < 1) return undefined;
@@ -52,11 +52,11 @@ export function fromMemo(memo = ""): Memo | undefined {
 }
 
 /** Returns the indexes of the queues that the next drain begins with. */
-export function turnIn(memo = ""): number[] | undefined {
-  return TURN.exec(memo)?.[1]?.split(",").map(Number);
+export function rotationIn(memo = ""): number[] | undefined {
+  return ROTATION_PATTERN.exec(memo)?.[1]?.split(",").map(Number);
 }
 
-/** Returns a memo with this turn in it. */
-export function withTurn(memo: string, turn: readonly number[] | undefined): string {
-  return turn === undefined ? memo : `${memo.replace(TURN, "")} turn=${turn}`.trim();
+/** Returns a memo with this rotation in it. */
+export function withRotation(memo: string, rotation: readonly number[] | undefined): string {
+  return rotation === undefined ? memo : `${memo.replace(ROTATION_PATTERN, "")} turn=${rotation}`.trim();
 }

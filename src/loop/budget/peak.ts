@@ -10,13 +10,13 @@ export type Peak = readonly [most: number, second: number];
 export const NO_PEAK: Peak = [0, 0];
 
 /** An extreme call costs this many times as much as any other, and this share of the budget. */
-const EXTREME = { factor: 3, share: 0.12 } as const;
+const OUTLIER = { factor: 3, share: 0.12 } as const;
 
 /** Returns the two costliest calls of both. */
 export function joinPeaks(a: Peak, b: Peak): Peak {
   return a[0] >= b[0] ? [a[0], Math.max(a[1], b[0])] : [b[0], Math.max(b[1], a[0])];
 }
 
-export function hasLoneExtreme([most, second]: Peak, limit: number): boolean {
-  return most > second * EXTREME.factor && most > limit * EXTREME.share;
+export function hasOutlier([most, second]: Peak, limit: number): boolean {
+  return most > second * OUTLIER.factor && most > limit * OUTLIER.share;
 }

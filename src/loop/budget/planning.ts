@@ -72,7 +72,7 @@ export interface Spending {
   /** Jobs claimed or asked for. */
   readonly jobs: number;
   /** Of these, the jobs whose handlers have not ended. */
-  readonly held: number;
+  readonly heldJobs: number;
   /** Of these, the queue's own. */
   readonly heldOfQueue: number;
   /** How many handlers of the queue run at a time. */
@@ -107,7 +107,7 @@ const MAX_RESERVE_SHARE = 0.5;
  * The least time that a request is planned with, in milliseconds. Timers are late, and the first calls are
  * slow.
  */
-const LEAST_REQUEST_MS = 5;
+const MIN_REQUEST_MS = 5;
 
 /** Opening a queue inside this process takes at least four times as long as a request. */
 const OPENING_SHARE = 1 / 4;
@@ -120,8 +120,8 @@ const OPENING_SHARE = 1 / 4;
  * @param isRemote True if the broker is reached by requests. Then a first claim can take as long as opening
  * did.
  */
-export function requestTime(slowestMs: number | undefined, openedInMs: number, isRemote: boolean): number {
-  return Math.max(LEAST_REQUEST_MS, slowestMs ?? (isRemote ? openedInMs : openedInMs * OPENING_SHARE));
+export function requestTimeMs(slowestMs: number | undefined, openedInMs: number, isRemote: boolean): number {
+  return Math.max(MIN_REQUEST_MS, slowestMs ?? (isRemote ? openedInMs : openedInMs * OPENING_SHARE));
 }
 
 /** Returns the time to keep back for the last verdicts, in milliseconds. */
@@ -149,7 +149,7 @@ export function renewalsFor(leaseMs: number, ageMs: number, jobMs: number, leftM
 }
 
 /** Returns the requests for one job: two for a first claim, one of its own, and two for its verdict. */
-export function leastRequests(isRemote: boolean): number {
+export function minRequestsForJob(isRemote: boolean): number {
   return isRemote ? 5 : 1;
 }
 
@@ -184,22 +184,23 @@ function jobsByTime({ maxMs }: BudgetLimits, reserve: BudgetReserve, spent: Spen
   // Nothing is known of the queue. Take one job for each slot, whatever other queues hold, to measure it.
   if (expectedMs === undefined) return slots - heldOfQueue;
   return Math.max(
-    firstJob(averageMs, heldOfQueue),
+    roomForFirstJob(averageMs, heldOfQueue),
     Math.floor((leftMs / Math.max(expectedMs, 0.01)) * slots) - heldOfQueue,
   );
 }
 
 function jobsByRequests({ maxRequests }: BudgetLimits, reserve: BudgetReserve, spent: Spending): number {
-  const { slots, requestsPerJob, earlier, held, heldOfQueue } = spent;
+  const { slots, requestsPerJob, earlier, heldJobs, heldOfQueue } = spent;
   const left = maxRequests - reserve.requests - spent.requests - spent.claimCosts;
   if (left < 0) return 0;
   const expected = requestsPerJob ?? earlier?.requestsPerJob;
   if (expected === 0 || left === Number.POSITIVE_INFINITY) return Number.POSITIVE_INFINITY;
-  if (expected === undefined) return Math.min(Math.floor(left) - held, slots - heldOfQueue);
-  return Math.max(left >= 1 ? firstJob(requestsPerJob, heldOfQueue) : 0, Math.floor(left / expected) - held);
+  if (expected === undefined) return Math.min(Math.floor(left) - heldJobs, slots - heldOfQueue);
+  const atLeast = left >= 1 ? roomForFirstJob(requestsPerJob, heldOfQueue) : 0;
+  return Math.max(atLeast, Math.floor(left / expected) - heldJobs);
 }
 
 /** Returns 1 for a queue that has not been measured in this drain and has no job in hand. */
-function firstJob(measured: number | undefined, heldOfQueue: number): number {
+function roomForFirstJob(measured: number | undefined, heldOfQueue: number): number {
   return measured === undefined && heldOfQueue === 0 ? 1 : 0;
 }

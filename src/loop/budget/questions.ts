@@ -33,7 +33,7 @@ export interface Budget<Queue> {
   /** Returns how many of these slots a claim should fill. With 0, it has to wait. */
   slotsToFill(queue: Queue, slots: number, now: number): number;
   /** Returns how many of the `wanted` jobs a claim may ask for. */
-  roomFor(queue: Queue, wanted: number, now: number): Room;
+  roomToClaim(queue: Queue, wanted: number, now: number): Room;
   /** Returns how many of these jobs may start in one call. */
   roomToStart(queue: Queue, jobs: readonly HeldJob[], now: number): Room;
   /** Returns when to ask for room again, if nothing happens until then. */
@@ -47,11 +47,11 @@ export interface Budget<Queue> {
   /** True if the leases of a queue have to be renewed late, to save requests. */
   renewsLate(queue: Queue, now: number): boolean;
   /** Returns the shortest pause after a failed request, in milliseconds. */
-  leastPauseMs(queue: Queue, failedAt: number): number;
+  minBackoffMs(queue: Queue, failedAt: number): number;
   /** Returns when to poll a queue that was found empty, while the drain goes on for other jobs. */
   nextPollAt(queue: Queue, emptyPolls: number, now: number): number;
   /** True if the drain goes on for a job of this queue that is not due yet. */
-  waitsFor(queue: Queue): boolean;
+  awaitsDueJob(queue: Queue): boolean;
   /** Returns a text to keep with the queue for the next drain. */
   memo(queue: Queue): string | undefined;
 
@@ -62,22 +62,22 @@ export interface Budget<Queue> {
   /** Asks the host of a lasting drain for new limits. */
   renewLimits(): void;
   /** Call before a queue stops taking jobs, because this is used up. */
-  usedUp(queue: Queue, why: BudgetEnd, now: number): void;
+  noteUsedUp(queue: Queue, why: BudgetEnd, now: number): void;
   /** Call when a claim has returned. */
-  claimed(queue: Queue, deliveries: readonly Delivery[]): void;
-  started(queue: Queue, call: HandlerCall): void;
+  noteClaim(queue: Queue, deliveries: readonly Delivery[]): void;
+  noteCallStart(queue: Queue, call: HandlerCall): void;
   /**
    * Call when a handler call has ended. If a whole budget was too small for it, returns the error that
    * costs its jobs an attempt.
    *
    * @param wasRefused True if the budget refused it a request or a step.
    */
-  ran(queue: Queue, call: HandlerCall, wasRefused: boolean, cutShort?: CutShort): string | undefined;
+  noteCallEnd(queue: Queue, call: HandlerCall, wasRefused: boolean, cut?: Interruption): string | undefined;
 }
 
 /** Describes a call that the end of the budget interrupted before it had saved any work. */
-export interface CutShort {
-  readonly lacked: Resource;
+export interface Interruption {
+  readonly lackedResource: Resource;
   /** True if it made requests that it leaves out after a long call. It may fit then. */
   readonly hadOptionalRequests: boolean;
   /** Stores that its jobs used much of a budget in vain. Returns how often they all have. */

@@ -36,11 +36,11 @@ export class RenewedLimits {
   /** The jobs that were claimed before the last renewal. */
   earlierJobs = 0;
   /** True while the drain waits for a renewal that it has asked for. */
-  isAsked = false;
+  awaitsRenewal = false;
   readonly #host: LimitRenewal;
   readonly #maxRequests: number;
   /** The requests since the last renewal, with the hidden ones of running jobs. */
-  #used = 0;
+  #usedRequests = 0;
   /** True if a renewal would make room. */
   #hasSpent = false;
   #refusals = 0;
@@ -57,7 +57,7 @@ export class RenewedLimits {
   }
 
   /** False if the drain has to end like any other. */
-  get goesOn(): boolean {
+  get canContinue(): boolean {
     return this.isShared || this.#refusals <= MAX_REFUSALS;
   }
 
@@ -69,45 +69,45 @@ export class RenewedLimits {
 
   /** Call with the hidden requests of jobs that start. A renewal frees them only after those have ended. */
   reserve(requests: number): void {
-    this.#used += requests;
+    this.#usedRequests += requests;
     this.#host.shared?.spend(requests);
   }
 
   /** Call when the platform has refused a request. */
-  refused(): void {
+  noteRefusal(): void {
     if (!this.#isRefused) this.#refusals += 1;
     this.#isRefused = true;
     this.#hasSpent = true;
   }
 
-  lacks(requests: number): boolean {
-    return this.#isRefused || this.#exceeds(this.#host.shared?.used ?? this.#used, requests);
+  lacksRequests(requests: number): boolean {
+    return this.#isRefused || this.#exceedsLimit(this.#host.shared?.used ?? this.#usedRequests, requests);
   }
 
   /** False if a renewal would make no room, not even for these requests. */
-  helps(requests: number = Number.POSITIVE_INFINITY): boolean {
-    return this.#hasSpent || !this.#exceeds(this.#used, requests);
+  wouldMakeRoom(requests: number = Number.POSITIVE_INFINITY): boolean {
+    return this.#hasSpent || !this.#exceedsLimit(this.#usedRequests, requests);
   }
 
   /** Asks for a renewal. Resolves when it has come. */
-  ask(): Promise<void> {
-    this.isAsked = true;
+  requestRenewal(): Promise<void> {
+    this.awaitsRenewal = true;
     return this.#host.renew();
   }
 
-  #exceeds(used: number, requests: number): boolean {
+  #exceedsLimit(used: number, requests: number): boolean {
     return requests > 0 && used + requests > this.#maxRequests;
   }
 
-  renewed(queues: readonly QueueState[], costsOf: (queue: QueueState) => JobCosts): void {
-    this.#used = 0;
-    this.isAsked = false;
+  noteRenewal(queues: readonly QueueState[], costsOf: (queue: QueueState) => JobCosts): void {
+    this.#usedRequests = 0;
+    this.awaitsRenewal = false;
     this.earlierJobs = 0;
     this.#hasSpent = false;
     this.#isRefused = false;
     for (const queue of queues) {
       const costs = costsOf(queue);
-      this.earlierJobs += queue.taken;
+      this.earlierJobs += queue.takenJobs;
       for (const { held } of queue.calls.all()) this.reserve(costs.hiddenPerJob * held.length);
       if (queue.stoppedTaking === "requests") costs.needsWholeBudget = false;
       if (queue.stoppedTaking === "requests" || queue.stoppedTaking === "jobs")

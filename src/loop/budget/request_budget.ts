@@ -7,7 +7,7 @@
 import type { Broker } from "../../broker.ts";
 import { OneAtATime } from "../../util/one_at_a_time.ts";
 import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
-import { OUTAGE_MS } from "../outage.ts";
+import { TOLERATED_OUTAGE_MS } from "../outage.ts";
 import type { QueueState } from "../queue_state.ts";
 import { NEVER } from "../times.ts";
 import type { JobCosts } from "./job_costs.ts";
@@ -19,7 +19,7 @@ import type { TimeBudget } from "./time_budget.ts";
 /** The share of the requests that upkeep may use, so that jobs get to run. */
 const UPKEEP_SHARE = 0.5;
 
-interface DrainFacts {
+interface DrainSummary {
   readonly time: TimeBudget;
   /** The number of jobs that have started. */
   readonly startedJobs: number;
@@ -41,8 +41,8 @@ export class RequestBudget {
    * Queues take turns with their upkeep. Side by side, each could use up its share before it achieves
    * anything.
    */
-  readonly upkeepTurns = new OneAtATime();
-  readonly #drain: DrainFacts;
+  readonly upkeepLock = new OneAtATime();
+  readonly #drain: DrainSummary;
   readonly #platform: RenewingPlatform;
   readonly #broker: Broker;
   readonly #limits: DrainLimits;
@@ -52,18 +52,18 @@ export class RequestBudget {
   /** Requests of handlers, without those to the broker. */
   #fetches = 0;
   /** The hidden requests that the started jobs are assumed to make. See job_costs.ts. */
-  #hidden = 0;
-  #upkeep = 0;
-  #outside = 0;
+  #hiddenRequests = 0;
+  #usedByUpkeep = 0;
+  #usedOutside = 0;
   #isBrokerCutOff = false;
   #wasRedirected = false;
   #isClosed = false;
   /** The number of jobs that had started, and of requests, at the last renewal. */
-  #atRenewal = { started: 0, used: 0 };
+  #countsAtRenewal = { started: 0, used: 0 };
 
   /** @param spent The requests that other drains have used of this budget. */
   constructor(
-    drain: DrainFacts,
+    drain: DrainSummary,
     platform: RenewingPlatform,
     broker: Broker,
     limits: DrainLimits,
@@ -74,13 +74,13 @@ export class RequestBudget {
     this.#broker = broker;
     this.#limits = limits;
     this.#requestsBefore = broker.requests - spent;
-    this.#outside = this.outside;
+    this.#usedOutside = this.usedOutside;
     const { renewal } = platform;
     if (renewal === undefined) return;
     this.renewed = new RenewedLimits(renewal, limits.maxRequests);
     renewal.onRenewed = () => {
-      this.renewed?.renewed(this.#queues, (queue) => drain.costsOf(queue));
-      this.#atRenewal = { started: drain.startedJobs, used: this.used };
+      this.renewed?.noteRenewal(this.#queues, (queue) => drain.costsOf(queue));
+      this.#countsAtRenewal = { started: drain.startedJobs, used: this.used };
     };
   }
 
@@ -104,19 +104,19 @@ export class RequestBudget {
   }
 
   /** The requests that the rest of the invocation has made, before the drain or beside it. */
-  get outside(): number {
-    return Math.max(this.#outside, (this.#platform.invocationRequests?.() ?? 0) - this.used);
+  get usedOutside(): number {
+    return Math.max(this.#usedOutside, (this.#platform.invocationRequests?.() ?? 0) - this.used);
   }
 
   /** The most requests of this drain, between two renewals if the host has those. */
   get limit(): number {
     const { maxRequests, requestsAfter = 0 } = this.#limits;
     const ofInvocation = Math.max(maxRequests, this.#platform.limits.requests);
-    const { outside } = this;
+    const { usedOutside } = this;
     // An invocation that has gone beyond its limit has a larger plan than Eddy was told.
-    return outside > ofInvocation
+    return usedOutside > ofInvocation
       ? maxRequests
-      : Math.min(maxRequests, ofInvocation - requestsAfter - outside);
+      : Math.min(maxRequests, ofInvocation - requestsAfter - usedOutside);
   }
 
   /** The limit to plan with. With renewals, jobs and requests wait instead. */
@@ -125,22 +125,22 @@ export class RequestBudget {
   }
 
   /** The requests that plans treat as spent. */
-  get assumed(): number {
-    return this.used + this.#hidden + this.setAside;
+  get assumedUsed(): number {
+    return this.used + this.#hiddenRequests + this.setAside;
   }
 
   /** The share of the requests that is used. 0 if requests to the broker are free. */
   get usedShare(): number {
-    return this.isRemote ? this.assumed / Math.max(1, this.limit) : 0;
+    return this.isRemote ? this.assumedUsed / Math.max(1, this.limit) : 0;
   }
 
   /** The requests that are left for handlers. */
   get spare(): number {
-    return this.plannedLimit - this.keptForLeases() - this.assumed;
+    return this.plannedLimit - this.keptForLeases() - this.assumedUsed;
   }
 
   /** The requests that running handlers may still make. */
-  get promised(): number {
+  get owedToHandlers(): number {
     if (this.plannedLimit === NEVER) return 0;
     let sum = 0;
     for (const queue of this.#queues) sum += this.#drain.costsOf(queue).outstandingRequests(queue);
@@ -168,7 +168,7 @@ export class RequestBudget {
     for (const queue of this.#queues) {
       if (queue !== claiming && queue.holdsNoLease) continue;
       // A queue that has sent its last verdicts has spent a part of its reserve.
-      const hasSent = queue.unfinished === 0 && (queue.hasVerdictsInFlight || queue.failures > 0);
+      const hasSent = queue.unfinishedJobs === 0 && (queue.hasVerdictsInFlight || queue.failures > 0);
       kept += VERDICT_REQUESTS - (hasSent && queue !== claiming && !queue.unansweredClaim ? 1 : 0);
     }
     return kept;
@@ -193,11 +193,11 @@ export class RequestBudget {
   }
 
   /** Returns the requests that a request of this kind has to leave. */
-  #keptFrom(kind: RequestKind): number {
+  #reserveFor(kind: RequestKind): number {
     if (kind === "verdicts") return 0;
     if (kind === "renewal") return this.#queues.filter(({ holdsNoLease }) => !holdsNoLease).length;
     if (kind === "work") return this.keptForVerdicts();
-    return this.keptForLeases() + (kind === "optional" && this.paysForCalls ? this.promised : 0);
+    return this.keptForLeases() + (kind === "optional" && this.paysForCalls ? this.owedToHandlers : 0);
   }
 
   /**
@@ -219,7 +219,7 @@ export class RequestBudget {
     if (request === "renewal" && !this.paysForCalls) return !this.#isBrokerCutOff;
     if (this.#isOverrun && request !== "claim" && request !== "optional") return true;
     const costs = request === "claim" ? this.claimCosts(queue) : this.isRemote ? 1 : 0;
-    return this.has(costs + this.#keptFrom(request));
+    return this.has(costs + this.#reserveFor(request));
   }
 
   /**
@@ -240,23 +240,25 @@ export class RequestBudget {
     const { leaseMs } = queue.limits;
     // A job that has outlasted a lease may last as long as the drain.
     const forMs = queue.longestCallMs(now) >= leaseMs ? this.#drain.time.workEndsAt - now : 0;
-    return this.spare - this.promised < 1 + forMs / (leaseMs * FIRST_RENEWAL_SHARE);
+    return this.spare - this.owedToHandlers < 1 + forMs / (leaseMs * FIRST_RENEWAL_SHARE);
   }
 
   /** Spreads the tries that are left, so that the last one comes after a short outage. */
-  leastPauseMs(queue: QueueState, now: number): number {
+  minBackoffMs(queue: QueueState, now: number): number {
     if (!this.paysForCalls || !this.has(1)) return 0;
     // A claim that is given up takes a request of its own.
     let each = 0;
     for (const { heldCount, unansweredClaim } of this.#queues)
       each += (heldCount > 0 ? 1 : 0) + (unansweredClaim ? 1 : 0);
-    const tries = Math.floor((this.plannedLimit - this.assumed - this.promised) / Math.max(1, each));
+    const tries = Math.floor(
+      (this.plannedLimit - this.assumedUsed - this.owedToHandlers) / Math.max(1, each),
+    );
     const endsAt = Math.min(
       this.#drain.time.overAt,
       now + queue.limits.leaseMs,
       ...queue.leases.map(({ deadline }) => deadline),
     );
-    return Math.min(OUTAGE_MS / 2 ** Math.max(0, tries - 1), (endsAt - now) * 0.75);
+    return Math.min(TOLERATED_OUTAGE_MS / 2 ** Math.max(0, tries - 1), (endsAt - now) * 0.75);
   }
 
   /** Keeps this many requests from the loop until `freeSetAside`. */
@@ -287,13 +289,13 @@ export class RequestBudget {
    */
   reserveForUpkeep(requests: number, canWait: boolean): (() => void) | undefined {
     if (!this.isRemote) return () => {};
-    if (canWait && this.#upkeep >= this.plannedLimit * UPKEEP_SHARE) return undefined;
-    if (this.isAtLimit || !this.has(requests + this.#keptFrom("optional"))) return undefined;
+    if (canWait && this.#usedByUpkeep >= this.plannedLimit * UPKEEP_SHARE) return undefined;
+    if (this.isAtLimit || !this.has(requests + this.#reserveFor("optional"))) return undefined;
     const before = this.#broker.requests;
     this.setAside += requests;
     return () => {
       // A call over an open socket is no request, and several calls may share one.
-      this.#upkeep += Math.min(requests, this.#broker.requests - before);
+      this.#usedByUpkeep += Math.min(requests, this.#broker.requests - before);
       this.setAside = Math.max(0, this.setAside - requests);
     };
   }
@@ -302,7 +304,7 @@ export class RequestBudget {
 
   /** Call with the hidden requests of jobs that start. */
   assumeHidden(requests: number): void {
-    this.#hidden += requests;
+    this.#hiddenRequests += requests;
     this.renewed?.reserve(requests);
   }
 
@@ -310,7 +312,9 @@ export class RequestBudget {
   untilFetchFits(): Promise<void> | undefined {
     // Each request in flight may still be redirected.
     const margin = this.#wasRedirected ? this.#platform.limits.connections - 1 : 0;
-    return this.renewed?.lacks(1 + margin) && this.renewed.helps(1 + margin) ? this.renewed.ask() : undefined;
+    return this.renewed?.lacksRequests(1 + margin) && this.renewed.wouldMakeRoom(1 + margin)
+      ? this.renewed.requestRenewal()
+      : undefined;
   }
 
   /** Counts a request of a handler, unless the broker does. Returns false if there is none left for it. */
@@ -338,17 +342,17 @@ export class RequestBudget {
    *
    * @param isToBroker True if it was the broker's. No more are sent then.
    */
-  hitLimit(isToBroker = false): void {
+  noteLimitHit(isToBroker = false): void {
     this.#isBrokerCutOff ||= isToBroker && !this.renewed?.isShared;
     if (this.isAtLimit) return;
-    this.renewed?.refused();
-    if (!this.renewed?.goesOn) this.renewed = undefined;
+    this.renewed?.noteRefusal();
+    if (!this.renewed?.canContinue) this.renewed = undefined;
     this.isAtLimit = this.renewed === undefined;
-    const started = this.#drain.startedJobs - this.#atRenewal.started;
+    const started = this.#drain.startedJobs - this.#countsAtRenewal.started;
     // A single job that used everything says nothing about the others.
     if (started < 2) return;
-    const perJob = (this.limit - this.used + this.#atRenewal.used) / (started - 1);
+    const perJob = (this.limit - this.used + this.#countsAtRenewal.used) / (started - 1);
     for (const costs of this.#queues.map((queue) => this.#drain.costsOf(queue)))
-      if (costs.started > 0) costs.assumeHidden(1.5 * perJob);
+      if (costs.startedJobs > 0) costs.assumeHidden(1.5 * perJob);
   }
 }

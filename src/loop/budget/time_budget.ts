@@ -5,10 +5,10 @@
  */
 import type { Platform } from "../../platform.ts";
 import type { QueueState } from "../queue_state.ts";
-import { requestTime, reservedMs } from "./planning.ts";
+import { requestTimeMs, reservedMs } from "./planning.ts";
 
 /** A job that starts within this share of the drain's time has the whole time. */
-const EARLY_SHARE = 0.05;
+const EARLY_START_SHARE = 0.05;
 
 export class TimeBudget {
   /** On the platform's clock. */
@@ -16,7 +16,7 @@ export class TimeBudget {
   /** The time that `extendTo` has added, in milliseconds. */
   extendedMs = 0;
   readonly #platform: Platform;
-  readonly #givenMs: number;
+  readonly #initialMaxMs: number;
   readonly #startedAtWall: number;
   #queues: readonly QueueState[] = [];
   #isRemote = true;
@@ -27,7 +27,7 @@ export class TimeBudget {
   /** @param spentMs The part of `maxMs` that other drains have used. */
   constructor(platform: Platform, maxMs: number, spentMs: number) {
     this.#platform = platform;
-    this.#givenMs = maxMs;
+    this.#initialMaxMs = maxMs;
     this.startedAt = platform.now() - spentMs;
     this.#startedAtWall = platform.wallNow() - spentMs;
   }
@@ -44,12 +44,12 @@ export class TimeBudget {
   }
 
   /** Call when the first claim has returned. No job could start earlier. */
-  firstClaimed(): void {
+  noteFirstClaim(): void {
     this.#firstReplyMs = this.elapsedMs;
   }
 
   get maxMs(): number {
-    return this.#givenMs + this.extendedMs;
+    return this.#initialMaxMs + this.extendedMs;
   }
 
   get elapsedMs(): number {
@@ -68,7 +68,7 @@ export class TimeBudget {
       const { slowestTripMs } = claimSize;
       if (slowestTripMs !== undefined) slowestMs = Math.max(slowestMs ?? 0, slowestTripMs);
     }
-    return requestTime(slowestMs, this.#openedInMs, this.#isRemote);
+    return requestTimeMs(slowestMs, this.#openedInMs, this.#isRemote);
   }
 
   /** The time for the last verdicts, in milliseconds. It depends on how long requests take. */
@@ -98,7 +98,7 @@ export class TimeBudget {
 
   /** True if no later drain could give more time to a job that starts then. */
   isEarly(at: number): boolean {
-    const earlyMs = this.extendedMs + this.#givenMs * EARLY_SHARE;
+    const earlyMs = this.extendedMs + this.#initialMaxMs * EARLY_START_SHARE;
     return at - this.startedAt <= this.#firstReplyMs + this.requestMs + earlyMs;
   }
 }

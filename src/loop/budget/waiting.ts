@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
+import { awaitedJobDueAt, freePollAt, isDueSoon, pollGapMs } from "../polling.ts";
 import type { QueueState } from "../queue_state.ts";
 import { NEVER } from "../times.ts";
 import type { DrainLimits } from "./planning.ts";
@@ -15,15 +15,15 @@ const POLLING_SHARE = 0.1;
  * A job that only a person can help is put off this long, in milliseconds. A later drain cannot tell it from
  * other delayed jobs, and waits if it is due soon. After a minute, it is due just as the next cron starts.
  */
-const PUT_OFF_MS = 60_000;
+const POSTPONE_MS = 60_000;
 
-export class Waiting {
+export class WaitPolicy {
   readonly #limits: DrainLimits;
   readonly #time: TimeBudget;
   #queues: readonly QueueState[] = [];
   #isRemote = true;
   /** Claims that brought no job, and polls of queues that are not open. */
-  #polls = 0;
+  #emptyPolls = 0;
 
   constructor(limits: DrainLimits, time: TimeBudget) {
     this.#limits = limits;
@@ -41,19 +41,19 @@ export class Waiting {
   }
 
   /** Returns when the queue's next job is due, if the drain may wait that long. */
-  awaitedAt(queue: QueueState): number | undefined {
-    const at = awaitedAt(queue, this.#limits.waitsForDelayed);
+  awaitedJobDueAt(queue: QueueState): number | undefined {
+    const at = awaitedJobDueAt(queue, this.#limits.waitsForDelayed);
     return at < this.#time.startedAt + this.#maxWaitMs ? at : undefined;
   }
 
   /** True if the drain would wait for a delayed job of a queue that is not open. */
   waitsForDelay(leaseMs: number, dueInMs: number): boolean {
-    return isNear(dueInMs, leaseMs) && this.#waitsForDelayedIn(dueInMs);
+    return isDueSoon(dueInMs, leaseMs) && this.#waitsForDelayedIn(dueInMs);
   }
 
   /** The least delay for a job that only a person can help, so that the drain does not wait for it. */
   get unawaitedDelayMs(): number {
-    return this.#waitsForDelayedIn(0) ? PUT_OFF_MS : 0;
+    return this.#waitsForDelayedIn(0) ? POSTPONE_MS : 0;
   }
 
   #waitsForDelayedIn(ms: number): boolean {
@@ -69,10 +69,10 @@ export class Waiting {
 
   /** True until polls of empty queues have used their share of the requests. */
   get mayPoll(): boolean {
-    return this.#polls - this.#queues.length < this.#limits.maxRequests * POLLING_SHARE;
+    return this.#emptyPolls - this.#queues.length < this.#limits.maxRequests * POLLING_SHARE;
   }
 
   countPoll(): void {
-    this.#polls += 1;
+    this.#emptyPolls += 1;
   }
 }

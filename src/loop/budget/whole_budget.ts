@@ -10,16 +10,16 @@ import type { HandlerCall, HeldJob } from "../records.ts";
 import { NEVER } from "../times.ts";
 import type { JobCosts } from "./job_costs.ts";
 import type { DrainLimits, Resource } from "./planning.ts";
-import type { CutShort } from "./questions.ts";
+import type { Interruption } from "./questions.ts";
 import type { RequestBudget } from "./request_budget.ts";
 import type { TimeBudget } from "./time_budget.ts";
 
 /** Higher priorities can keep a job from ever being first. It may use half a budget in vain this often. */
 const FREE_LONG_CALLS = 3;
-const LEAVE_OUT =
+const LEAVE_OUT_ADVICE =
   ". This drain ran in the background. To leave the job to longer drains, give drainInBackground the option queues, without this queue";
 
-interface DrainFacts {
+interface DrainSummary {
   readonly hasMemo: boolean;
   readonly time: TimeBudget;
   readonly requests: RequestBudget;
@@ -28,7 +28,7 @@ interface DrainFacts {
 }
 
 /** A call that the end of the budget interrupted. */
-interface InterruptedCall extends CutShort {
+interface InterruptedCall extends Interruption {
   readonly call: HandlerCall;
   /** True if no other job or queue used requests. */
   readonly wasAlone: boolean;
@@ -37,27 +37,27 @@ interface InterruptedCall extends CutShort {
 export class WholeBudget {
   /** True once a request has failed. No job has had the whole budget then. */
   hadErrors = false;
-  readonly #drain: DrainFacts;
+  readonly #drain: DrainSummary;
   readonly #limits: DrainLimits;
-  #chosen: QueueState | undefined;
+  #chosenQueue: QueueState | undefined;
 
-  constructor(drain: DrainFacts, limits: DrainLimits) {
+  constructor(drain: DrainSummary, limits: DrainLimits) {
     this.#drain = drain;
     this.#limits = limits;
   }
 
   /** Gives the whole budget to the first job of a queue, if one needs it. Call before the first claim. */
-  choose(queues: readonly QueueState[], random: () => number): void {
+  chooseQueue(queues: readonly QueueState[], random: () => number): void {
     const needy = queues.filter((queue) => this.#drain.costsOf(queue).needsWholeBudget);
-    if (needy.length > 0) this.#chosen = needy[Math.floor(random() * needy.length)];
+    if (needy.length > 0) this.#chosenQueue = needy[Math.floor(random() * needy.length)];
   }
 
   /** Call after a claim. The drain's first job gets the whole budget if it has lacked requests before. */
-  claimed(queue: QueueState): void {
+  noteClaim(queue: QueueState): void {
     const first = queue.lastChances[0] ?? queue.waiting[0];
     const lackedAfter = first?.traits.overrun?.afterRequests;
     if (!lackedAfter) return;
-    if (this.#drain.startedJobs === 0) this.#chosen = this.holder ?? queue;
+    if (this.#drain.startedJobs === 0) this.#chosenQueue = this.holder ?? queue;
     // Otherwise the jobs of other queues would use up its requests again.
     this.#drain.costsOf(queue).expectRequests(2 * lackedAfter);
   }
@@ -66,7 +66,7 @@ export class WholeBudget {
    * Returns what is too scarce for a job that an earlier drain cut short. Released, that job is the first of
    * the next drain.
    */
-  putsOff(queue: QueueState, { traits }: HeldJob, now: number): Resource | undefined {
+  reasonToPostpone(queue: QueueState, { traits }: HeldJob, now: number): Resource | undefined {
     if (traits.overrun === undefined) return undefined;
     const { afterMs, afterRequests } = traits.overrun;
     const { time, requests } = this.#drain;
@@ -79,25 +79,25 @@ export class WholeBudget {
 
   /** The queue whose first job has the whole budget. Nothing else is claimed until that job has ended. */
   get holder(): QueueState | undefined {
-    return this.#chosen?.takesJobs ? this.#chosen : undefined;
+    return this.#chosenQueue?.takesJobs ? this.#chosenQueue : undefined;
   }
 
   /** Call when a queue's job has ended, or the queue is empty. Returns true if it had the whole budget. */
   release(queue: QueueState): boolean {
-    if (this.#chosen !== queue) return false;
-    this.#chosen = undefined;
+    if (this.#chosenQueue !== queue) return false;
+    this.#chosenQueue = undefined;
     this.#drain.costsOf(queue).needsWholeBudget = false;
     return true;
   }
 
   /** Returns the call's failure if no drain has room for it. Otherwise it gets a better chance next time. */
-  judge(queue: QueueState, interrupted: InterruptedCall): string | undefined {
-    const { call, lacked, wasAlone, hadOptionalRequests } = interrupted;
+  failureIfTooBig(queue: QueueState, interrupted: InterruptedCall): string | undefined {
+    const { call, lackedResource, wasAlone, hadOptionalRequests } = interrupted;
     const { maxMs, isBackground } = this.#limits;
-    const cure = isBackground ? LEAVE_OUT : "";
+    const cure = isBackground ? LEAVE_OUT_ADVICE : "";
     const { hasMemo, time, requests } = this.#drain;
     const wasEarly = time.isEarly(call.startedAt);
-    const isTime = lacked === "time";
+    const isTime = lackedResource === "time";
     const isSingle = call.held.length === 1;
     // A slow broker can leave little time even for the first job.
     const hadHalf = isTime
@@ -110,16 +110,16 @@ export class WholeBudget {
     const isLong = hadHalf || (isTime ? wasEarly : hadOptionalRequests || requests.renewed?.isShared);
     const longCalls = isLong ? interrupted.countLongCall() : 0;
     if ((hadWhole && !this.hadErrors) || longCalls > FREE_LONG_CALLS)
-      return doesNotFit(isTime ? maxMs : requests.limit, lacked) + cure;
+      return tooBigMessage(isTime ? maxMs : requests.limit, lackedResource) + cure;
     const costs = this.#drain.costsOf(queue);
     if (!isTime || !isSingle) costs.needsWholeBudget = true;
     // The next drain may run in another process. Only the job can tell it not to try the same again.
-    if (!isTime && !hasMemo && (isLong || costs.finished === 0)) interrupted.noteRequests();
+    if (!isTime && !hasMemo && (isLong || costs.finishedJobs === 0)) interrupted.noteRequests();
     return undefined;
   }
 }
 
-function doesNotFit(limit: number, resource: Resource): string {
+function tooBigMessage(limit: number, resource: Resource): string {
   const unit = resource === "time" ? "ms" : "requests";
   const amount = limit === NEVER ? unit : `${limit} ${unit}`;
   return `The job does not fit into one drain: it used up the budget of ${amount}, and finished no step. Split it into smaller steps, or give the drain more ${resource}`;

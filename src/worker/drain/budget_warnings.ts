@@ -46,7 +46,7 @@ export class BudgetWarnings {
         const what = `The drain ran out of ${lacked} and cut a job short, so its work may repeat`;
         ignoreRejection(log("warn", `${what}. ${this.#cure(lacked)}`, { queue, handlers: this.#calls }));
       } else if (isCrowdedOut) {
-        const what = `The drain started no job, because its invocation had made ${requests.outside} other requests`;
+        const what = `The drain started no job, because its invocation had made ${requests.usedOutside} other requests`;
         ignoreRejection(log("warn", `${what}. Move that work into a job. ${LARGER_PLAN}`, {}));
       }
     } catch {
@@ -65,8 +65,8 @@ export class BudgetWarnings {
       return "Set budget.requestsPerJob to a job's requests that Eddy cannot count, such as redirects";
     if (platform.requestMeter === undefined)
       return `Raise budget.maxRequests, which is ${limits.maxRequests}, or ${other}`;
-    const { limit, outside } = budget.requests;
-    const beside = outside > 0 ? `, beside ${outside} other requests of its invocation` : "";
+    const { limit, usedOutside } = budget.requests;
+    const beside = usedOutside > 0 ? `, beside ${usedOutside} other requests of its invocation` : "";
     const fewer = this.#calls > 1 ? "lower the handler's concurrency, or " : "";
     return `It had ${limit}${beside}. ${LARGER_PLAN}. Otherwise ${fewer}${other}`;
   }

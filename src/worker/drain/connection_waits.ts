@@ -63,6 +63,7 @@ function neededLead(queue: QueueView): number {
 function waitsForConnection(queue: QueueView): boolean {
   const { waiting, claimSize, calls, options } = queue;
   // Under a rate, jobs wait at the broker. After a full claim, it probably has more.
-  const mayClaimMore = claimSize.lastFull && calls.size < (options.settings.rules?.running ?? Infinity);
+  const mayClaimMore =
+    claimSize.wasLastClaimFull && calls.size < (options.settings.rules?.running ?? Infinity);
   return queue.takesJobs && queue.lacksConnection && (waiting.length > 0 || mayClaimMore);
 }

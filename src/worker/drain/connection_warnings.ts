@@ -24,7 +24,7 @@ export function warnOfAborts({ budget, queues, log }: WorkerLoopDeps, { state }:
     const slots = options?.totalConcurrency ?? options?.concurrency ?? 1;
     const message = kind === "leftBehind" ? LEFT_BEHIND : afterWait(request, slots, budget.connections.limit);
     // A log that fails must not change the request's error.
-    ignoreRejection(state.apart(async () => log?.("warn", message, { queue })));
+    ignoreRejection(state.runDetached(async () => log?.("warn", message, { queue })));
   });
 }
 

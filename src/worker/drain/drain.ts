@@ -132,7 +132,7 @@ async function openAndDrain(
   events.on((event) => {
     lingering.hear(event);
     if (event.type === "claimed" || event.type === "brokerError" || event.type === "refused")
-      drain.hear(event);
+      drain.noteEvent(event);
     if (event.type === "finished") lastEnded = event.queue;
     if (event.type === "finished" && event.waiting) budget.countStep();
   });
@@ -182,7 +182,7 @@ async function openAndDrain(
         if (lastEnded === undefined || forLoop.watch !== undefined)
           return lingering.until ?? (broker.hasUpkeep ? platform.now() + UPKEEP_CHECK_MS : undefined);
         // Handlers may have enqueued through a producer. A job's own verdict has usually brought a claim.
-        const stale = loop.state.queues.filter(({ name, can }) => name !== lastEnded || !can.exchanges);
+        const stale = loop.state.queues.filter(({ name, can }) => name !== lastEnded || !can.exchange);
         lastEnded = undefined;
         loop.poll(stale.map(({ name }) => name));
         return AT_ONCE;
@@ -193,7 +193,7 @@ async function openAndDrain(
   const isOutOfTime = await running.finally(stopWatching);
   opening.close();
   const memos = keepMemos(queues, budget, loop.state.queues);
-  if (log) loop.state.apart(() => warnings.report(log, isCrowdedOut));
+  if (log) loop.state.runDetached(() => warnings.report(log, isCrowdedOut));
   if (drain.failure !== undefined) return await failWith(drain.failure);
   await turns.passOn();
   if (turns.failure !== undefined) return await failWith(turns.failure);

@@ -6,8 +6,8 @@
  */
 import type { Broker } from "../../broker.ts";
 import { BrokerError, BrokerRefusedError, isAccountLimit } from "../../errors.ts";
-import { leastRequests } from "../../loop/budget/planning.ts";
-import { OUTAGE_MS } from "../../loop/outage.ts";
+import { minRequestsForJob } from "../../loop/budget/planning.ts";
+import { TOLERATED_OUTAGE_MS } from "../../loop/outage.ts";
 import type { BudgetView } from "../../loop/views.ts";
 import type { Platform } from "../../platform.ts";
 import { sleep } from "../../util/async.ts";
@@ -60,13 +60,14 @@ export class OpeningRetries {
     const since = platform.now();
     let error = firstError;
     for (let lastedMs = 0; this.#mayPass(error); lastedMs = platform.now() - since) {
-      const leftMs = OUTAGE_MS - lastedMs;
+      const leftMs = TOLERATED_OUTAGE_MS - lastedMs;
       if (leftMs <= 0) break;
       const jitteredMs = Math.max(FIRST_PAUSE_MS, lastedMs) * (0.5 + platform.random());
       const pauseMs = Math.ceil(Math.min(jitteredMs, leftMs));
       if (platform.now() + pauseMs >= time.workEndsAt) break;
       await sleep(platform, pauseMs, signal, (end) => (this.#endPause = end));
-      const needed = leastRequests(broker.requests > 0) + requests.keptForLeases() + requests.promised;
+      const needed =
+        minRequestsForJob(broker.requests > 0) + requests.keptForLeases() + requests.owedToHandlers;
       if (!this.#mayPass(error) || !requests.has(needed)) break;
       const before = broker.requests;
       time.beginOpening();

@@ -192,5 +192,5 @@ function whyNothingCame(
 
 /** Where verdicts travel beside the claims, the last claim may not have known of a retry. */
 function dueAtOf({ can, dueAt, retryAt }: QueueView): number {
-  return can.waits ? Math.min(dueAt, retryAt) : dueAt;
+  return can.longPoll ? Math.min(dueAt, retryAt) : dueAt;
 }

@@ -10,7 +10,7 @@
 import type { BrokerQueue } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
 import { isAccountLimit } from "../../errors.ts";
-import { turnIn, withTurn } from "../../loop/budget/memo.ts";
+import { rotationIn, withRotation } from "../../loop/budget/memo.ts";
 import { NEVER } from "../../loop/times.ts";
 import type { BudgetView, QueueView } from "../../loop/views.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../../util/async.ts";
@@ -70,7 +70,7 @@ export class Turns {
       this.#keeper = await this.#deps
         .retryOpening(() => openQueue(this.#deps, queues[0] as WorkerQueue))
         .catch((error) => (isAccountLimit(error) ? undefined : Promise.reject(error)));
-      if (this.#keeper) turn = turnIn(this.#keeper.memo) ?? [0];
+      if (this.#keeper) turn = rotationIn(this.#keeper.memo) ?? [0];
       budget.requests.putAside(broker.requests > 0 ? 1 : 0);
     }
     turn ??= [Math.floor(platform.random() * queues.length)];
@@ -159,7 +159,7 @@ export class Turns {
     if (keeper?.exchange === undefined || isAllEmpty || !budget.requests.has(budget.isRemote ? 1 : 0)) return;
     const state = opened.find(({ name }) => name === keeper.name);
     const memo = (state && budget.nextMemo(state)) ?? keeper.memo ?? "";
-    const remember = withTurn(memo, this.#nextTurn());
+    const remember = withRotation(memo, this.#nextTurn());
     const { requestTimeoutMs } = (queues[0] as WorkerQueue).options.settings;
     const withinMs = Math.min(requestTimeoutMs, budget.time.leftMs);
     if (withinMs <= 0) return;
@@ -191,7 +191,7 @@ export class Turns {
 
   #wasServed(queue: QueueView): boolean {
     if (queue.upkeep?.isCutShort) return false;
-    const { started, needsWholeBudget } = this.#deps.budget.costsOf(queue);
-    return started === 0 ? queue.wasEmpty : !needsWholeBudget;
+    const { startedJobs, needsWholeBudget } = this.#deps.budget.costsOf(queue);
+    return startedJobs === 0 ? queue.wasEmpty : !needsWholeBudget;
   }
 }

@@ -6,7 +6,7 @@
  */
 import { offers, type Verdict } from "../../broker.ts";
 import type { JobView } from "../../loop/views.ts";
-import { type ErrandDeps, type Errands, isSameJob } from "./errands.ts";
+import { isSameJob, type SideRequestDeps, type SideRequests } from "./side_requests.ts";
 
 /** A retry that is due within this time is not worth two requests, in milliseconds. */
 const LEAST_GAIN_MS = 1_000;
@@ -22,28 +22,28 @@ interface PutOffRetry {
 }
 
 export class EarlyRetries {
-  readonly #deps: ErrandDeps;
-  readonly #errands: Errands;
+  readonly #deps: SideRequestDeps;
+  readonly #requests: SideRequests;
   /** The retries that the broker has not confirmed yet. */
   readonly #unsettled = new Map<JobView, PutOffRetry>();
 
-  constructor(deps: ErrandDeps, errands: Errands) {
+  constructor(deps: SideRequestDeps, requests: SideRequests) {
     this.#deps = deps;
-    this.#errands = errands;
+    this.#requests = requests;
   }
 
   add(job: JobView, retry: PutOffRetry): void {
     this.#unsettled.set(job, retry);
   }
 
-  /** See `Runner.left`. */
+  /** See `Runner.onJobGone`. */
   left(job: JobView, verdict: Verdict | undefined): void {
     const retry = this.#unsettled.size > 0 ? this.#unsettled.get(job) : undefined;
     if (retry === undefined) return;
     this.#unsettled.delete(job);
     if (verdict?.kind !== "retry") return;
     void retry.ended.then(() =>
-      this.#errands.after(retry.earliestAt - this.#deps.platform.now(), () => this.#makeReady(job, retry)),
+      this.#requests.after(retry.earliestAt - this.#deps.platform.now(), () => this.#makeReady(job, retry)),
     );
   }
 
@@ -51,10 +51,10 @@ export class EarlyRetries {
     const { platform, queue, state } = this.#deps;
     const isWorthwhile = (): boolean => dueAt - platform.now() > LEAST_GAIN_MS;
     if (!isWorthwhile() || !offers(queue, "find") || !offers(queue, "runNow")) return;
-    const found = await this.#errands.send("find", () => queue.find(delivery.id, ["delayed"]));
+    const found = await this.#requests.send("find", () => queue.find(delivery.id, ["delayed"]));
     // Somebody may have run the job meanwhile. It then waits for the handler of that attempt.
     if (!found || !isSameJob(delivery, found) || found.attempts > delivery.attempt || !isWorthwhile()) return;
-    await this.#errands.send("runNow", () => queue.runNow(delivery.id));
+    await this.#requests.send("runNow", () => queue.runNow(delivery.id));
     state.worker.pollAgain(state.name);
   }
 }

@@ -16,7 +16,7 @@ import { FIRST_RENEWAL_SHARE } from "../../loop/lease_times.ts";
 import type { JobView } from "../../loop/views.ts";
 import { shownId } from "../../names.ts";
 import { onTime } from "../verdicts.ts";
-import { type ErrandDeps, type Errands, isSameJob } from "./errands.ts";
+import { isSameJob, type SideRequestDeps, type SideRequests } from "./side_requests.ts";
 import { ackSignal, storedAck } from "./stored_acks.ts";
 
 /** A success is looked up at once, and then after these numbers of leases. After that it is forgotten. */
@@ -32,13 +32,13 @@ interface LateSuccess {
 }
 
 export class LateSuccesses {
-  readonly #deps: ErrandDeps;
-  readonly #errands: Errands;
+  readonly #deps: SideRequestDeps;
+  readonly #requests: SideRequests;
   readonly #byId = new Map<string, LateSuccess>();
 
-  constructor(deps: ErrandDeps, errands: Errands) {
+  constructor(deps: SideRequestDeps, requests: SideRequests) {
     this.#deps = deps;
-    this.#errands = errands;
+    this.#requests = requests;
   }
 
   /** Call when a job is lost, and again if its handler succeeds after that. */
@@ -58,11 +58,11 @@ export class LateSuccesses {
     }
     if (ack === undefined) return;
     const success = { job, ack, isAtRisk: this.#isAtRisk(job), isReported: false };
-    if (this.#errands.isClosed) return this.#cannotTell(success);
+    if (this.#requests.isClosed) return this.#cannotTell(success);
     const earlier = this.#byId.get(delivery.id);
     if (earlier !== undefined) this.#cannotTell(earlier);
     this.#byId.set(delivery.id, success);
-    this.#errands.after(0, () => this.#follow(success, GAPS_IN_LEASES));
+    this.#requests.after(0, () => this.#follow(success, GAPS_IN_LEASES));
   }
 
   /** Call if a lost job's handler has returned, but could see the abort. It may have skipped work. */
@@ -119,7 +119,7 @@ export class LateSuccesses {
     if (found === "unknown" ? !isFirst : found === "unfinished" && gap === undefined)
       this.#cannotTell(success);
     if (found === "ended" || gap === undefined) this.#byId.delete(id);
-    else this.#errands.after(gap * this.#deps.state.limits.leaseMs, () => this.#follow(success, gaps));
+    else this.#requests.after(gap * this.#deps.state.limits.leaseMs, () => this.#follow(success, gaps));
   }
 
   /** Finds out what has become of the job, and redrives or reports its dead letter. */
@@ -127,7 +127,7 @@ export class LateSuccesses {
     const { queue, context } = this.#deps;
     const { job } = success;
     if (!offers(queue, "find")) return "unknown";
-    const found = await this.#errands.send("find", () => queue.find(job.delivery.id, NOT_DONE));
+    const found = await this.#requests.send("find", () => queue.find(job.delivery.id, NOT_DONE));
     if (found === undefined) return "ended";
     // This job may hide ours. The calls that follow reach the same job as `find`.
     if (!isSameJob(job.delivery, found)) return "unknown";
@@ -144,9 +144,9 @@ export class LateSuccesses {
     const { queue, state } = this.#deps;
     if (!offers(queue, "signal") || !offers(queue, "runNow")) return false;
     const signal = ackSignal(delivery, ack);
-    if ((await this.#errands.send("signal", () => queue.signal(delivery.id, ...signal))) === "full")
+    if ((await this.#requests.send("signal", () => queue.signal(delivery.id, ...signal))) === "full")
       return false;
-    await this.#errands.send("runNow", () => queue.runNow(delivery.id));
+    await this.#requests.send("runNow", () => queue.runNow(delivery.id));
     state.worker.pollAgain(state.name);
     return true;
   }

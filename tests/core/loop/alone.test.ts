@@ -44,7 +44,7 @@ async function loopWith(count, jobMs, limits?) {
     const end = (call, verdict) => {
       if (call.isOver) return;
       state.removeCall(call);
-      state.claimSize.ran(platform.now() - call.startedAt, platform.now());
+      state.claimSize.noteJobTime(platform.now() - call.startedAt, platform.now());
       state.addVerdict(call.held[0], verdict, platform.now());
       loop.changed();
     };

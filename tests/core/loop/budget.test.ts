@@ -4,7 +4,7 @@ import {
   type BudgetLimits,
   jobsCovered,
   jobsThatFit,
-  requestTime,
+  requestTimeMs,
   reservedMs,
   type Spending,
 } from "../../../src/loop/budget/planning.ts";
@@ -22,7 +22,7 @@ describe("a drain's budget", () => {
     elapsedMs: 0,
     requests: 0,
     jobs: 0,
-    held: 0,
+    heldJobs: 0,
     heldOfQueue: 0,
     slots: 2,
     averageMs: undefined,
@@ -39,8 +39,8 @@ describe("a drain's budget", () => {
 
   test("an unknown queue claims one job per slot", () => {
     expect(jobsThatFit(16, { ...none, maxMs: 1_000 }, nothingKept, fresh)).toBe(2);
-    const room = (held: number, heldOfQueue: number, limits: Partial<BudgetLimits>) =>
-      jobsThatFit(16, { ...none, ...limits }, nothingKept, { ...fresh, held, heldOfQueue });
+    const room = (heldJobs: number, heldOfQueue: number, limits: Partial<BudgetLimits>) =>
+      jobsThatFit(16, { ...none, ...limits }, nothingKept, { ...fresh, heldJobs, heldOfQueue });
     for (const limits of [{ maxMs: 1_000 }, { maxRequests: 10 }]) {
       const full = "maxMs" in limits ? "time" : "requests";
       expect([room(0, 0, limits), room(1, 1, limits), room(2, 2, limits)]).toEqual([2, 1, full]);
@@ -54,8 +54,8 @@ describe("a drain's budget", () => {
   test("a known queue claims as many jobs as fit, less those it holds", () => {
     const known = { ...fresh, averageMs: 100, roundTripMs: 50, requestsPerJob: 2 };
     expect(jobsThatFit(99, { ...none, maxMs: 1_000 }, nothingKept, known)).toBe(19);
-    expect(jobsThatFit(99, { ...none, maxMs: 1_000 }, nothingKept, { ...known, held: 5 })).toBe(19);
-    const holding = { ...known, held: 5, heldOfQueue: 5 };
+    expect(jobsThatFit(99, { ...none, maxMs: 1_000 }, nothingKept, { ...known, heldJobs: 5 })).toBe(19);
+    const holding = { ...known, heldJobs: 5, heldOfQueue: 5 };
     expect(jobsThatFit(99, { ...none, maxMs: 1_000 }, nothingKept, holding)).toBe(14);
     expect(jobsThatFit(99, { ...none, maxRequests: 21 }, nothingKept, known)).toBe(10);
     expect(jobsThatFit(99, { ...none, maxJobs: 3 }, nothingKept, known)).toBe(3);
@@ -75,7 +75,7 @@ describe("a drain's budget", () => {
     expect(jobsThatFit(9, { ...none, maxMs: 20_000 }, nothingKept, told)).toBe(5);
     expect(jobsThatFit(9, { ...none, maxRequests: 200 }, nothingKept, told)).toBe(2);
     // The queue's first claim, while another queue's jobs are running.
-    const beside = { ...told, jobs: 7, held: 2 };
+    const beside = { ...told, jobs: 7, heldJobs: 2 };
     expect(jobsThatFit(9, limits, nothingKept, beside)).toBe(1);
     expect(jobsThatFit(9, limits, nothingKept, { ...beside, heldOfQueue: 1 })).toBe("time");
     expect(jobsThatFit(9, limits, nothingKept, { ...beside, requests: 49 })).toBe("requests");
@@ -95,7 +95,7 @@ describe("a drain's budget", () => {
           elapsedMs: fc.integer({ min: 0, max: 120_000 }),
           requests: fc.integer({ min: 0, max: 1_200 }),
           jobs: fc.integer({ min: 0, max: 1_200 }),
-          held: fc.integer({ min: 0, max: 50 }),
+          heldJobs: fc.integer({ min: 0, max: 50 }),
           averageMs: fc.option(fc.double({ min: 0, max: 1_000, noNaN: true }), { nil: undefined }),
           requestsPerJob: fc.option(fc.double({ min: 0, max: 20, noNaN: true }), { nil: undefined }),
           requestMs: fc.integer({ min: 0, max: 5_000 }),
@@ -113,8 +113,8 @@ describe("a drain's budget", () => {
           expect(spent.elapsedMs).toBeLessThanOrEqual(maxMs - reserve.ms);
           expect(spent.requests + 1 + reserve.requests).toBeLessThanOrEqual(maxRequests);
           const each = spent.requestsPerJob ?? 1;
-          expect(spent.requests + 1 + reserve.requests + each * (spent.held + jobs)).toBeLessThanOrEqual(
-            maxRequests + 1e-6 + (spent.requestsPerJob === undefined ? spent.held : 0),
+          expect(spent.requests + 1 + reserve.requests + each * (spent.heldJobs + jobs)).toBeLessThanOrEqual(
+            maxRequests + 1e-6 + (spent.requestsPerJob === undefined ? spent.heldJobs : 0),
           );
         },
       ),
@@ -131,12 +131,12 @@ describe("a drain's budget", () => {
   });
 
   test("a planned request takes as long as the last ones, and the first as long as opening", () => {
-    expect(requestTime(undefined, 80, true)).toBe(80);
-    expect(requestTime(undefined, 80, false)).toBe(20);
-    expect(requestTime(30, 80, true)).toBe(30);
-    expect(requestTime(130, 80, false)).toBe(130);
-    expect(requestTime(0, 80, true)).toBe(5);
-    expect(requestTime(undefined, 0, true)).toBe(5);
+    expect(requestTimeMs(undefined, 80, true)).toBe(80);
+    expect(requestTimeMs(undefined, 80, false)).toBe(20);
+    expect(requestTimeMs(30, 80, true)).toBe(30);
+    expect(requestTimeMs(130, 80, false)).toBe(130);
+    expect(requestTimeMs(0, 80, true)).toBe(5);
+    expect(requestTimeMs(undefined, 0, true)).toBe(5);
   });
 
   test("a call gets as many jobs as the rest covers, the first of them at the highest cost", () => {

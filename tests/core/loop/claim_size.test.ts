@@ -21,8 +21,8 @@ function sizeOf(options: HandlerOptions = {}, clockStops = false, averageMs?: nu
 test("the 250 ms rule works per free slot, and a short claim counts with what it brought per slot", () => {
   const size = sizeOf({ concurrency: 4 }, false, 10);
   const claim = (slots: number, got: (asked: number) => number): number => {
-    const asked = size.wanted(slots);
-    size.claimed(asked, got(asked), slots);
+    const asked = size.jobsToClaim(slots);
+    size.noteClaim(asked, got(asked), slots);
     return asked;
   };
   const full = (asked: number) => asked;
@@ -38,9 +38,9 @@ test("the 250 ms rule works per free slot, and a short claim counts with what it
 describe("after the queue ran dry", () => {
   /** Claims a burst of jobs until a claim is empty. Returns how many jobs each claim brought. */
   function burst(size: ClaimSize, jobs: number): number[] {
-    const asked = size.wanted(1);
+    const asked = size.jobsToClaim(1);
     const got = Math.min(asked, jobs);
-    size.claimed(asked, got, 1);
+    size.noteClaim(asked, got, 1);
     return got === 0 ? [] : [got, ...burst(size, jobs - got)];
   }
 
@@ -57,14 +57,14 @@ describe("after the queue ran dry", () => {
   ])("a worker leaves jobs to others after %s", (_, bursts, wanted) => {
     const size = sizeOf({}, false, 1);
     for (const jobs of bursts) burst(size, jobs);
-    expect(size.wanted(1)).toBe(wanted);
+    expect(size.jobsToClaim(1)).toBe(wanted);
   });
 
   test("a kept size shrinks at once when jobs get slower", () => {
     const size = sizeOf({}, false, 1);
     for (const jobs of [16, 16, 16]) burst(size, jobs);
-    size.ran(1_000, 0);
-    expect(size.wanted(1)).toBe(1);
+    size.noteJobTime(1_000, 0);
+    expect(size.jobsToClaim(1)).toBe(1);
   });
 
   test("a drain passes its size on, however few jobs it found", async () => {
@@ -82,11 +82,11 @@ describe("after the queue ran dry", () => {
 test("asking for the size twice changes nothing", () => {
   const size = sizeOf({}, false, 1);
   for (let claims = 0; claims < 12; claims += 1) {
-    const wanted = size.wanted(1);
-    expect(size.wanted(1)).toBe(wanted);
-    size.claimed(wanted, wanted, 1);
+    const wanted = size.jobsToClaim(1);
+    expect(size.jobsToClaim(1)).toBe(wanted);
+    size.noteClaim(wanted, wanted, 1);
   }
-  expect(size.wanted(1)).toBe(16);
+  expect(size.jobsToClaim(1)).toBe(16);
 });
 
 describe("claiming ahead", () => {
@@ -96,30 +96,30 @@ describe("claiming ahead", () => {
   ): ClaimSize {
     const { asked = 16, got = asked, roundTripMs = 20, claimAhead = true } = of;
     const size = sizeOf({ claimAhead }, false, 10);
-    size.claimed(asked, got, 1);
-    if (roundTripMs > 0) size.tookRoundTrip(roundTripMs);
+    size.noteClaim(asked, got, 1);
+    if (roundTripMs > 0) size.noteRoundTrip(roundTripMs);
     return size;
   }
 
   test("happens when the jobs in hand take one and a quarter round trips", () => {
-    expect(ahead().aheadInMs(10, 1, 5)).toBe(11 * 10 - 5 - 25);
-    expect(ahead().aheadInMs(1, 1, 5)).toBe(0);
+    expect(ahead().claimAheadInMs(10, 1, 5)).toBe(11 * 10 - 5 - 25);
+    expect(ahead().claimAheadInMs(1, 1, 5)).toBe(0);
   });
 
   test("does not happen after a short claim, for a single job, with a batch waiting, or without a benefit", () => {
-    expect(ahead({ got: 15 }).aheadInMs(1, 1, 0)).toBeUndefined();
-    expect(ahead({ asked: 1 }).aheadInMs(0, 1, 0)).toBeUndefined();
-    expect(ahead().aheadInMs(16, 1, 0)).toBeUndefined();
-    expect(ahead({ roundTripMs: 0 }).aheadInMs(1, 1, 0)).toBeUndefined();
-    expect(ahead({ roundTripMs: 1 }).aheadInMs(1, 1, 0)).toBeUndefined();
-    expect(ahead({ claimAhead: false }).aheadInMs(1, 1, 0)).toBeUndefined();
+    expect(ahead({ got: 15 }).claimAheadInMs(1, 1, 0)).toBeUndefined();
+    expect(ahead({ asked: 1 }).claimAheadInMs(0, 1, 0)).toBeUndefined();
+    expect(ahead().claimAheadInMs(16, 1, 0)).toBeUndefined();
+    expect(ahead({ roundTripMs: 0 }).claimAheadInMs(1, 1, 0)).toBeUndefined();
+    expect(ahead({ roundTripMs: 1 }).claimAheadInMs(1, 1, 0)).toBeUndefined();
+    expect(ahead({ claimAhead: false }).claimAheadInMs(1, 1, 0)).toBeUndefined();
   });
 
   test("is given as whole milliseconds, 0 or more", () => {
     const time = fc.double({ min: 0, max: 1e5, noNaN: true });
     fc.assert(
       fc.property(fc.nat(15), fc.nat(16), time, time, (waiting, running, runningForMs, roundTripMs) => {
-        const ms = ahead({ roundTripMs }).aheadInMs(waiting, running, runningForMs) ?? 0;
+        const ms = ahead({ roundTripMs }).claimAheadInMs(waiting, running, runningForMs) ?? 0;
         expect(Number.isInteger(ms) && ms >= 0).toBe(true);
       }),
     );
@@ -129,12 +129,12 @@ describe("claiming ahead", () => {
 test("claims are timed with the slowest of the last eight round trips, so a single delay is soon forgotten", () => {
   const size = sizeOf();
   expect(size.slowestTripMs).toBeUndefined();
-  size.tookRoundTrip(500);
+  size.noteRoundTrip(500);
   for (let nth = 1; nth < 8; nth += 1) {
-    size.tookRoundTrip(10 + nth);
+    size.noteRoundTrip(10 + nth);
     expect(size.slowestTripMs).toBe(500);
   }
-  size.tookRoundTrip(3);
+  size.noteRoundTrip(3);
   expect(size.slowestTripMs).toBe(17);
   expect(size.roundTripMs).toBeGreaterThan(17);
 });
@@ -142,25 +142,25 @@ test("claims are timed with the slowest of the last eight round trips, so a sing
 describe("on a platform whose clock stands still during computation", () => {
   test("the hidden time is divided among the jobs that ended meanwhile", () => {
     const size = sizeOf({}, true);
-    for (let jobs = 0; jobs < 4; jobs += 1) size.ran(0, 100);
-    expect([size.isUnmeasured, size.averageMs]).toEqual([true, undefined]);
+    for (let jobs = 0; jobs < 4; jobs += 1) size.noteJobTime(0, 100);
+    expect([size.hasUntimedJobs, size.averageMs]).toEqual([true, undefined]);
     size.clockMoved(160);
-    expect([size.isUnmeasured, size.averageMs]).toEqual([false, 40]);
+    expect([size.hasUntimedJobs, size.averageMs]).toEqual([false, 40]);
     size.clockMoved(900);
     expect(size.averageMs).toBe(40);
   });
 
   test("a job's measured time counts if the clock moved before the next job ended", () => {
     const size = sizeOf({}, true);
-    size.ran(7, 100);
-    size.ran(30, 130);
+    size.noteJobTime(7, 100);
+    size.noteJobTime(30, 130);
     expect(size.averageMs).toBe(7);
   });
 
   test("on other platforms a job's time is known at once", () => {
     const size = sizeOf();
-    size.ran(12, 100);
-    expect([size.isUnmeasured, size.averageMs]).toEqual([false, 12]);
+    size.noteJobTime(12, 100);
+    expect([size.hasUntimedJobs, size.averageMs]).toEqual([false, 12]);
   });
 
   for (const clockStopsDuringCpu of [false, true]) {

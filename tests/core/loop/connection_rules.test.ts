@@ -8,8 +8,8 @@ import {
 import {
   callsToStart,
   mayConnect,
-  nextChanceAt,
   overtakes,
+  reservationEndsAt,
   slotsToClaim,
 } from "../../../src/loop/budget/connections/sharing.ts";
 import { ConnectionUse } from "../../../src/loop/budget/connections/use.ts";
@@ -32,15 +32,15 @@ function useOf({ rate, jobs = 0, expectedFor = [], running = 1, queues = 2, stat
     isFillingBatch: () => false,
     ...state,
   };
-  const expected = new Map(expectedFor.map((ms) => [{}, NOW - ms]));
-  return Object.assign(new ConnectionUse(queue, 1), { expected }, measured);
+  const aboutToFetch = new Map(expectedFor.map((ms) => [{}, NOW - ms]));
+  return Object.assign(new ConnectionUse(queue, 1), { aboutToFetch }, measured);
 }
 
 /** Returns a pool, and the queue in question. That one has started a job last, unless it `isOldest`. */
 function poolOf(own, others, limit = 5) {
   const use = useOf(own);
   const all = own.isOldest ? [use, ...others.map(useOf)] : [...others.map(useOf), use];
-  const free = all.reduce((left, { open }) => left - open, limit);
+  const free = all.reduce((left, { openRequests }) => left - openRequests, limit);
   return [{ limit, free, uses: new Map(all.entries()) }, use];
 }
 
@@ -50,25 +50,29 @@ const BETWEEN_JOBS = { activeAt: NOW - 1_999 };
 
 test.each([
   ["one for each, at first", {}, 5],
-  ["fewer by those that send, wait or are about to send", { open: 1, inLine: 1, expectedFor: [249] }, 2],
-  ["none if too many do", { open: 5, inLine: 3 }, 0],
+  [
+    "fewer by those that send, wait or are about to send",
+    { openRequests: 1, queuedRequests: 1, expectedFor: [249] },
+    2,
+  ],
+  ["none if too many do", { openRequests: 5, queuedRequests: 3 }, 0],
   ["more if requests are quick", QUICK, 30],
   ["but only once the queue is measured", { ...QUICK, isMeasured: false }, 5],
   ["more if jobs prepare their requests", { ...QUICK, leadMs: 50 }, 45],
   ["eight more for a late call", { expectedFor: [250] }, 13],
-  ["but not while a request is in line", { expectedFor: [250], inLine: 1 }, 4],
+  ["but not while a request is in line", { expectedFor: [250], queuedRequests: 1 }, 4],
   ["nor if the pause is shorter than a request", { expectedFor: [900], slowestMs: 1_000 }, 4],
-  ["unless the usual job makes none", { expectedFor: [900], slowestMs: 1_000, perCall: 0.4 }, 13],
+  ["unless the usual job makes none", { expectedFor: [900], slowestMs: 1_000, requestsPerCall: 0.4 }, 13],
 ])("calls that fit five connections: %s", (_, own, calls) => {
   expect(callsThatFit(useOf(own), 5, NOW)).toBe(calls);
 });
 
 test.each([
-  ["the open ones, and those of the next 250 ms", { open: 2, expectedFor: [0, 249, 250] }, 4],
-  ["only the open ones if it rarely fetches", { fetches: false, open: 1, expectedFor: [0] }, 1],
-  ["one for all requests in line", { inLine: 9 }, 1],
+  ["the open ones, and those of the next 250 ms", { openRequests: 2, expectedFor: [0, 249, 250] }, 4],
+  ["only the open ones if it rarely fetches", { makesRequests: false, openRequests: 1, expectedFor: [0] }, 1],
+  ["one for all requests in line", { queuedRequests: 9 }, 1],
   ["one for several quick calls", { ...QUICK, expectedFor: [0, 0, 0] }, 1],
-  ["at least the open ones", { ...QUICK, open: 3 }, 3],
+  ["at least the open ones", { ...QUICK, openRequests: 3 }, 3],
   ["none for claimed jobs", { jobs: 2 }, 0],
   ["under a rate, one for each, and one for a claim", { rate, jobs: 2, state: { isClaiming: true } }, 3],
   ["as far as slots are free", { rate, jobs: 2, state: { freeSlots: 1 } }, 1],
@@ -78,7 +82,7 @@ test.each([
 
 test.each([
   ["for a claimed job", { jobs: 1 }, true],
-  ["not without requests", { jobs: 1, fetches: false }, false],
+  ["not without requests", { jobs: 1, makesRequests: false }, false],
   ["not after it has stopped", { jobs: 1, state: { takesJobs: false } }, false],
   ["not without a slot", { jobs: 1, state: { freeSlots: 0 } }, false],
   ["not while a batch fills", { jobs: 1, state: { isFillingBatch: () => true } }, false],
@@ -93,35 +97,40 @@ test.each([
 });
 
 test.each([
-  ["any number without requests", { fetches: false }, [{ open: 5 }], Infinity],
-  ["one for each free connection", { open: 1 }, [{ open: 2 }], 2],
-  ["none if all are taken", {}, [{ open: 5 }], 0],
-  ["one if the drain runs no job", { running: 0 }, [{ open: 5 }], 1],
-  ["one of an unknown queue", { fetches: undefined }, [{ open: 5 }], 1],
-  ["unless it has a rate", { fetches: undefined, rate }, [{ open: 5 }], 0],
+  ["any number without requests", { makesRequests: false }, [{ openRequests: 5 }], Infinity],
+  ["one for each free connection", { openRequests: 1 }, [{ openRequests: 2 }], 2],
+  ["none if all are taken", {}, [{ openRequests: 5 }], 0],
+  ["one if the drain runs no job", { running: 0 }, [{ openRequests: 5 }], 1],
+  ["one of an unknown queue", { makesRequests: undefined }, [{ openRequests: 5 }], 1],
+  ["unless it has a rate", { makesRequests: undefined, rate }, [{ openRequests: 5 }], 0],
   ["none on connections that others are about to use", {}, [{ expectedFor: [0, 0] }], 3],
   ["unless its jobs have waited at the broker", { rate, jobs: 2 }, [{ expectedFor: [0, 0, 0, 0] }], 2],
-  ["and even those only on free ones", { rate, jobs: 2 }, [{ open: 4 }], 1],
-  ["one less for each waiting queue with fewer", { open: 1 }, [{ jobs: 9 }, { jobs: 9 }], 2],
-  ["but not for one with more", {}, [{ jobs: 9, open: 1 }], 4],
+  ["and even those only on free ones", { rate, jobs: 2 }, [{ openRequests: 4 }], 1],
+  ["one less for each waiting queue with fewer", { openRequests: 1 }, [{ jobs: 9 }, { jobs: 9 }], 2],
+  ["but not for one with more", {}, [{ jobs: 9, openRequests: 1 }], 4],
   ["among equals, one less for the older", {}, [{ jobs: 9 }], 4],
   ["but not for the newer", { isOldest: true }, [{ jobs: 9 }], 5],
-  ["one less for all queues between jobs", { open: 1, slowestMs: 500 }, [BETWEEN_JOBS, BETWEEN_JOBS], 3],
-  ["unless its requests are quick", { open: 1, slowestMs: 499 }, [BETWEEN_JOBS], 4],
+  [
+    "one less for all queues between jobs",
+    { openRequests: 1, slowestMs: 500 },
+    [BETWEEN_JOBS, BETWEEN_JOBS],
+    3,
+  ],
+  ["unless its requests are quick", { openRequests: 1, slowestMs: 499 }, [BETWEEN_JOBS], 4],
   ["or it has no connection", {}, [BETWEEN_JOBS], 5],
-  ["or they have one", { open: 1 }, [{ ...BETWEEN_JOBS, open: 1 }], 3],
-  ["or they need none", { open: 1 }, [{ ...BETWEEN_JOBS, fetches: false }], 4],
-  ["or they have rested for two seconds", { open: 1 }, [{ activeAt: NOW - 2_000 }], 4],
+  ["or they have one", { openRequests: 1 }, [{ ...BETWEEN_JOBS, openRequests: 1 }], 3],
+  ["or they need none", { openRequests: 1 }, [{ ...BETWEEN_JOBS, makesRequests: false }], 4],
+  ["or they have rested for two seconds", { openRequests: 1 }, [{ activeAt: NOW - 2_000 }], 4],
 ])("calls that may start: %s", (_, own, others, calls) => {
   expect(callsToStart(...poolOf(own, others), NOW)).toBe(calls);
 });
 
 test.each([
-  ["all in a bounded drain", {}, [{ open: 3 }], "bounded", Infinity],
-  ["under a rate, those that can start", { rate }, [{ open: 3 }], "bounded", 2],
+  ["all in a bounded drain", {}, [{ openRequests: 3 }], "bounded", Infinity],
+  ["under a rate, those that can start", { rate }, [{ openRequests: 3 }], "bounded", 2],
   ["unless the other queues are idle", { rate }, [{}], "bounded", Infinity],
-  ["in a lasting drain, those that can start", { open: 3 }, [], "lasting", 2],
-  ["and one more among several queues", { open: 3 }, [{}], "lasting", 3],
+  ["in a lasting drain, those that can start", { openRequests: 3 }, [], "lasting", 2],
+  ["and one more among several queues", { openRequests: 3 }, [{}], "lasting", 3],
 ])("slots that a claim fills: %s", (_, own, others, kind, slots) => {
   expect(slotsToClaim(...poolOf(own, others), kind, NOW)).toBe(slots);
 });
@@ -131,34 +140,39 @@ test.each([
   ["when a call is late", { jobs: 1 }, [{ activeAt: NOW }], NOW + 250],
   ["when a queue has rested", { jobs: 1 }, [BETWEEN_JOBS], NOW + 1],
 ])("a queue's next chance: %s", (_, own, others, at) => {
-  expect(nextChanceAt(...poolOf(own, others), NOW)).toBe(at);
+  expect(reservationEndsAt(...poolOf(own, others), NOW)).toBe(at);
 });
 
 test.each([
-  ["not if none is free", {}, [{ open: 5 }], false],
-  ["if two are free", { open: 3 }, [{ jobs: 1 }], true],
-  ["the last one, if nobody else needs it", { open: 4 }, [{}], true],
-  ["not if another queue is about to send", { open: 4 }, [{ expectedFor: [0] }], false],
-  ["or to start a job", { open: 4 }, [{ jobs: 1 }], false],
-  ["unless that queue has one", { open: 3 }, [{ open: 1, jobs: 1 }], true],
-  ["as its queue's first", {}, [{ open: 4 }, { expectedFor: [0] }], true],
-  ["but not before a queue with a rate", {}, [{ open: 4 }, { rate, jobs: 1 }], false],
-  ["unless both have one", { rate }, [{ open: 4 }, { rate, jobs: 1 }], true],
-  ["if a queue between jobs is empty", { open: 4 }, [BETWEEN_JOBS], true],
-  ["not if that has more jobs", { open: 4 }, [{ ...BETWEEN_JOBS, state: { wasEmpty: false } }], false],
-  ["or a rate", { open: 4 }, [{ ...BETWEEN_JOBS, rate }], false],
+  ["not if none is free", {}, [{ openRequests: 5 }], false],
+  ["if two are free", { openRequests: 3 }, [{ jobs: 1 }], true],
+  ["the last one, if nobody else needs it", { openRequests: 4 }, [{}], true],
+  ["not if another queue is about to send", { openRequests: 4 }, [{ expectedFor: [0] }], false],
+  ["or to start a job", { openRequests: 4 }, [{ jobs: 1 }], false],
+  ["unless that queue has one", { openRequests: 3 }, [{ openRequests: 1, jobs: 1 }], true],
+  ["as its queue's first", {}, [{ openRequests: 4 }, { expectedFor: [0] }], true],
+  ["but not before a queue with a rate", {}, [{ openRequests: 4 }, { rate, jobs: 1 }], false],
+  ["unless both have one", { rate }, [{ openRequests: 4 }, { rate, jobs: 1 }], true],
+  ["if a queue between jobs is empty", { openRequests: 4 }, [BETWEEN_JOBS], true],
+  [
+    "not if that has more jobs",
+    { openRequests: 4 },
+    [{ ...BETWEEN_JOBS, state: { wasEmpty: false } }],
+    false,
+  ],
+  ["or a rate", { openRequests: 4 }, [{ ...BETWEEN_JOBS, rate }], false],
 ])("a request gets a connection: %s", (_, own, others, may) => {
   expect(mayConnect(...poolOf(own, others), NOW)).toBe(may);
 });
 
 test("a connection is not kept if it is the only one, or from a request that is not a job's", () => {
   expect(mayConnect(...poolOf({}, [{ rate, jobs: 1 }], 1), NOW)).toBe(true);
-  expect(mayConnect(poolOf({ open: 4 }, [{ rate, jobs: 1 }])[0], undefined, NOW)).toBe(true);
+  expect(mayConnect(poolOf({ openRequests: 4 }, [{ rate, jobs: 1 }])[0], undefined, NOW)).toBe(true);
 });
 
 test.each([
-  ["if its queue has fewer connections", { open: 1 }, { open: 2, rate }, true],
-  ["not if it has more", { open: 2, rate }, { open: 1 }, false],
+  ["if its queue has fewer connections", { openRequests: 1 }, { openRequests: 2, rate }, true],
+  ["not if it has more", { openRequests: 2, rate }, { openRequests: 1 }, false],
   ["not among equals", {}, {}, false],
   ["unless only it has a rate", { rate }, {}, true],
 ])("a request overtakes another: %s", (_, own, earlier, does) => {
@@ -170,17 +184,17 @@ test.each([
   ["if the usual call makes more", 2, {}, true],
   ["not if it makes one", 1, {}, false],
   ["not after the call's end", 2, { isOver: true }, false],
-])("a second request is expected: %s", (_, perCall, call, isExpected) => {
-  const use = useOf({ perCall });
-  use.requested(call, NOW);
-  use.answered(call, 50, NOW);
-  expect(use.expected.has(call)).toBe(isExpected);
+])("a second request is expected: %s", (_, requestsPerCall, call, isExpected) => {
+  const use = useOf({ requestsPerCall });
+  use.noteRequest(call, NOW);
+  use.noteResponse(call, 50, NOW);
+  expect(use.aboutToFetch.has(call)).toBe(isExpected);
 });
 
 test("a call that only used the broker counts as one without requests", () => {
-  const use = useOf({ perCall: undefined, requestMs: 100 });
+  const use = useOf({ requestsPerCall: undefined, requestMs: 100 });
   const call = { startedAt: NOW, requests: 1 };
-  use.started(call);
-  use.ended(call, NOW);
-  expect(use).toMatchObject({ fetches: false, requestMs: 90 });
+  use.noteCallStart(call);
+  use.noteCallEnd(call, NOW);
+  expect(use).toMatchObject({ makesRequests: false, requestMs: 90 });
 });

@@ -51,11 +51,11 @@ function idle({ options, limits, worker = new WorkerState(), ...rest }: Scene = 
     options: resolved,
     limits: { ...LIMITS, ...limits },
     claimSize: new ClaimSize(resolved, false, worker.isDrain),
-    exchanges: true,
-    saves: true,
-    waits: false,
-    abandons: true,
-    fenced: true,
+    exchange: true,
+    save: true,
+    longPoll: false,
+    abandon: true,
+    renewExpired: true,
     maxBytes: 1_000,
     ...rest,
   });
@@ -68,7 +68,7 @@ function take(
   of: Partial<Delivery> & { isLastChance?: boolean } = {},
 ): HeldJob[] {
   const { isLastChance = false, ...delivery } = of;
-  const leaseId = `lease${queue.taken}`;
+  const leaseId = `lease${queue.takenJobs}`;
   const deliveries = Array.from({ length: jobs }, (_, index): Delivery => {
     const job = {
       id: `${leaseId}-${index}`,
@@ -80,8 +80,8 @@ function take(
     return { ...job, attempt: 1, suspect: false, leaseId, token: "0", ...delivery };
   });
   const held = queue.addJobs(leaseId, deliveries, 0, 0, Array(jobs).fill({ ...ORDINARY_JOB, isLastChance }));
-  for (const job of held) queue.lineUp(job);
-  if (isLastChance) queue.worker.aloneLine.push(queue);
+  for (const job of held) queue.addWaiting(job);
+  if (isLastChance) queue.worker.isolatedQueues.push(queue);
   queue.pollAt = NEVER;
   return held;
 }
@@ -133,16 +133,16 @@ function budget(of: Partial<Budget<QueueState>> = {}): Budget<QueueState> {
     slotsToFill: (_, slots) => slots,
     recheckAt: () => NEVER,
     maxBatchWaitMs: () => 0,
-    roomFor: (_, wanted) => wanted,
+    roomToClaim: (_, wanted) => wanted,
     roomToStart: (_, jobs) => jobs.length,
-    leastPauseMs: () => 0,
+    minBackoffMs: () => 0,
     affords: () => true,
     renewsLate: () => false,
     nextPollAt: () => NEVER,
-    waitsFor: () => false,
-    claimed: () => {},
-    started: () => {},
-    ran: () => undefined,
+    awaitsDueJob: () => false,
+    noteClaim: () => {},
+    noteCallStart: () => {},
+    noteCallEnd: () => undefined,
     add: () => {},
     memo: () => undefined,
     ...of,
@@ -174,7 +174,7 @@ describe("claims", () => {
     queue.pollNow();
     expect(decide(queue, 0)).toEqual({ kind: "wait", until: 5_000 });
     removeRequest(queue, request);
-    queue.pausedUntil = 700;
+    queue.backoffUntil = 700;
     expect(decide(queue, 0)).toEqual({ kind: "wait", until: 700 });
     // The same claim is sent again, because it may have taken jobs.
     expect(decide(queue, 700)).toEqual({ kind: "send", claim: CLAIM });
@@ -199,7 +199,7 @@ describe("claims", () => {
   });
 
   test("count verdicts that cannot leave yet as jobs in hand", () => {
-    const queue = idle({ exchanges: false, limits: { maxInFlight: 3 }, maxBytes: 10 });
+    const queue = idle({ exchange: false, limits: { maxInFlight: 3 }, maxBytes: 10 });
     const [first, second] = take(queue, 2, { body: "1234" }) as [HeldJob, HeldJob];
     finish(queue, [first], 0);
     const request = send(queue, { verdicts: takeVerdicts(queue) });
@@ -214,7 +214,7 @@ describe("claims", () => {
   });
 
   test("that wait at the broker are ended by a stop", () => {
-    const queue = idle({ waits: true, exchanges: false });
+    const queue = idle({ longPoll: true, exchange: false });
     expect(decide(queue, 0)).toMatchObject({ claim: { waitMs: 10_000, isWaiting: true } });
     send(queue, { claim: { ...CLAIM, waitMs: 10_000, isWaiting: true } });
     expect(decide(queue, 0).kind).toBe("wait");
@@ -248,12 +248,12 @@ describe("verdicts", () => {
   });
 
   test("of a full batch wait some milliseconds for the claim in flight", () => {
-    const queue = idle({ exchanges: false, waits: true });
-    queue.claimSize.claimed(1, 1, 1);
+    const queue = idle({ exchange: false, longPoll: true });
+    queue.claimSize.noteClaim(1, 1, 1);
     finish(queue, take(queue, 1), 100);
     send(queue, { claim: CLAIM }, 100);
     expect(decide(queue, 100)).toEqual({ kind: "wait", until: 105 });
-    queue.claimSize.claimed(2, 1, 1);
+    queue.claimSize.noteClaim(2, 1, 1);
     expect(decide(queue, 100)).toEqual({ kind: "send" });
   });
 });
@@ -265,7 +265,7 @@ describe("deadlines", () => {
     expect(decide(queue, 0)).toEqual({ kind: "wait", until: 10_000 });
     expect(decide(queue, 10_000).kind).toBe("renew");
     takeRenewals(queue, 10_000, false);
-    queue.attentionAt = AT_ONCE;
+    queue.nextDeadlineAt = AT_ONCE;
     expect(decide(queue, 28_999)).toEqual({ kind: "wait", until: 29_000 });
     expect(decide(queue, 29_000).kind).toBe("loseLease");
   });
@@ -290,7 +290,7 @@ describe("deadlines", () => {
 describe("a blocked event loop", () => {
   test("gets a turn before anything else is done", () => {
     const queue = idle();
-    queue.worker.blocks.acts(0);
+    queue.worker.eventLoop.noteBusy(0);
     expect(kinds(decide(queue, 19), decide(queue, 20))).toEqual(["send", "yield"]);
   });
 
@@ -298,9 +298,9 @@ describe("a blocked event loop", () => {
     const queue = idle({ options: { concurrency: 2 } });
     const [done] = take(queue, 2) as [HeldJob, HeldJob];
     run(queue, [done]);
-    queue.worker.blocks.acts(0);
+    queue.worker.eventLoop.noteBusy(0);
     queue.worker.noticeBlock(40_000);
-    queue.worker.blocks.hadTurn();
+    queue.worker.eventLoop.noteYield();
     expect(queue.worker.takeBlockedMs(40_000)).toBe(39_980);
     expect(decide(queue, 40_000).kind).toBe("renew");
     const renew = takeRenewals(queue, 40_000, false);
@@ -320,9 +320,9 @@ describe("a blocked event loop", () => {
     run(queue, take(queue, 1));
     const renew = takeRenewals(queue, 10_000, false);
     const request = send(queue, { renew }, 10_000);
-    queue.worker.blocks.acts(10_000);
+    queue.worker.eventLoop.noteBusy(10_000);
     queue.worker.noticeBlock(50_000);
-    queue.worker.blocks.hadTurn();
+    queue.worker.eventLoop.noteYield();
     removeRequest(queue, request);
     queue.extendLease(renew[0] as never, 10_000);
     expect(decide(queue, 50_000).kind).toBe("renew");
@@ -330,11 +330,11 @@ describe("a blocked event loop", () => {
 
   test("costs the lease if the broker lost it, or after a second failure", () => {
     for (const fenced of [true, false]) {
-      const queue = idle({ fenced });
+      const queue = idle({ renewExpired: fenced });
       run(queue, take(queue, 1));
-      queue.worker.blocks.acts(0);
+      queue.worker.eventLoop.noteBusy(0);
       queue.worker.noticeBlock(40_000);
-      queue.worker.blocks.hadTurn();
+      queue.worker.eventLoop.noteYield();
       expect(decide(queue, 40_000).kind).toBe(fenced ? "renew" : "loseLease");
       expect(decide(queue, 45_000).kind).toBe("loseLease");
     }
@@ -367,9 +367,9 @@ describe("a stop", () => {
 
   test("abandons a claim without a reply, if the broker can do that", () => {
     for (const abandons of [true, false]) {
-      const queue = idle({ abandons });
+      const queue = idle({ abandon: abandons });
       removeRequest(queue, send(queue, { claim: CLAIM }));
-      queue.pausedUntil = 80;
+      queue.backoffUntil = 80;
       queue.worker.phase = "stopping";
       expect(decide(queue, 0)).toEqual({ kind: "wait", until: abandons ? 80 : NEVER });
       expect(decide(queue, 80).kind).toBe(abandons ? "abandon" : "wait");
@@ -389,7 +389,7 @@ describe("a suspect on its last attempt", () => {
     const last = take(queue, 1, { isLastChance: true });
     const [other] = take(queue, 1) as [HeldJob];
     expect(decide(queue, 0)).toEqual({ kind: "release", jobs: last });
-    queue.unqueue(last);
+    queue.removeWaiting(last);
     queue.addVerdict(last[0] as HeldJob, { kind: "release" }, 0);
     expect(decide(queue, 0)).toEqual({ kind: "send" });
     send(queue, { verdicts: takeVerdicts(queue) });
@@ -416,11 +416,11 @@ describe("a suspect on its last attempt", () => {
 
   test("that was released is claimed alone, and then the queues share the worker again", () => {
     const queue = idle({ options: { concurrency: 4 } });
-    queue.worker.aloneLine.push(queue);
+    queue.worker.isolatedQueues.push(queue);
     queue.releasedLastChances = 1;
     expect(decide(queue, 0)).toMatchObject({ kind: "send", claim: { max: 1, slots: 1 } });
     queue.releasedLastChances = 0;
-    expect(decide(queue, 0).kind).toBe("leaveAloneLine");
+    expect(decide(queue, 0).kind).toBe("endIsolation");
   });
 });
 
@@ -443,7 +443,7 @@ describe("a drain", () => {
   });
 
   test("ends when the budget has no room for another job, after those in hand", () => {
-    const queue = drain({ roomFor: () => "time" });
+    const queue = drain({ roomToClaim: () => "time" });
     expect(decide(queue, 0)).toEqual({ kind: "stopTaking", why: "time" });
     const other = idle({ worker: queue.worker });
     run(other, take(other, 1));
@@ -472,7 +472,7 @@ describe("a drain", () => {
 
   test("settles all verdicts together with its last requests, and renews nothing", () => {
     const queue = drain(
-      { affords: (what) => what === "verdicts", roomFor: () => "requests" },
+      { affords: (what) => what === "verdicts", roomToClaim: () => "requests" },
       { options: { concurrency: 2 } },
     );
     const [long, short] = take(queue, 2) as [HeldJob, HeldJob];

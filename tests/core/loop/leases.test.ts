@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import {
+  isWorthRenewing,
   leaseDeadline,
   leaseMarginMs,
-  renewalDue,
+  renewalDueAt,
   renewalRetryAt,
-  renewalWorthwhile,
 } from "../../../src/loop/lease_times.ts";
 import { abortOf } from "../../support/handling.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
@@ -14,11 +14,11 @@ noStrayRejections();
 describe("the times of a lease", () => {
   test("it is renewed after a third, and counts as lost before the broker ends it", () => {
     for (const leaseMs of [100, 1_000, 30_000, 600_000]) {
-      expect(renewalDue(500, leaseMs)).toBeCloseTo(500 + leaseMs / 3, 6);
+      expect(renewalDueAt(500, leaseMs)).toBeCloseTo(500 + leaseMs / 3, 6);
       expect(leaseDeadline(500, leaseMs)).toBeLessThan(500 + leaseMs);
       expect(leaseDeadline(500, leaseMs)).toBe(500 + leaseMs - leaseMarginMs(leaseMs));
-      expect(renewalWorthwhile(500 + leaseMs / 6 - 1, 500, leaseMs)).toBe(false);
-      expect(renewalWorthwhile(500 + leaseMs / 6 + 1, 500, leaseMs)).toBe(true);
+      expect(isWorthRenewing(500 + leaseMs / 6 - 1, 500, leaseMs)).toBe(false);
+      expect(isWorthRenewing(500 + leaseMs / 6 + 1, 500, leaseMs)).toBe(true);
     }
   });
 

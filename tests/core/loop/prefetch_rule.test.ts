@@ -2,10 +2,10 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import {
   AutoPrefetch,
-  CEILING,
   FULL_CLAIMS_TO_GROW,
-  LEAST_AVERAGE_MS,
-  TARGET_MS,
+  MAX_JOBS_PER_SLOT,
+  MIN_AVERAGE_MS,
+  TARGET_BATCH_MS,
 } from "../../../src/loop/prefetch.ts";
 
 /** One round of a worker: it claims as many jobs as the rule says, gets some of them, and runs them. */
@@ -35,12 +35,17 @@ function play(
 }
 
 function wanted(averageMs: number): number {
-  return Math.min(CEILING, Math.max(1, Math.floor(TARGET_MS / Math.max(averageMs, LEAST_AVERAGE_MS))));
+  return Math.min(
+    MAX_JOBS_PER_SLOT,
+    Math.max(1, Math.floor(TARGET_BATCH_MS / Math.max(averageMs, MIN_AVERAGE_MS))),
+  );
 }
 
 describe("the 250 ms rule, for random jobs", () => {
   test("has the documented constants", () => {
-    expect([TARGET_MS, CEILING, FULL_CLAIMS_TO_GROW, LEAST_AVERAGE_MS]).toEqual([250, 16, 2, 0.5]);
+    expect([TARGET_BATCH_MS, MAX_JOBS_PER_SLOT, FULL_CLAIMS_TO_GROW, MIN_AVERAGE_MS]).toEqual([
+      250, 16, 2, 0.5,
+    ]);
   });
 
   test("returns a whole number between 1 and the maximum", () => {
@@ -49,7 +54,7 @@ describe("the 250 ms rule, for random jobs", () => {
         play(played, (size) => {
           expect(Number.isInteger(size)).toBe(true);
           expect(size).toBeGreaterThanOrEqual(1);
-          expect(size).toBeLessThanOrEqual(CEILING);
+          expect(size).toBeLessThanOrEqual(MAX_JOBS_PER_SLOT);
         });
       }),
     );
@@ -60,7 +65,7 @@ describe("the 250 ms rule, for random jobs", () => {
       fc.property(rounds, (played) => {
         play(played, (size, { averageMs }) => {
           if (averageMs === undefined) return expect(size).toBe(1);
-          expect(size === 1 || size * Math.max(averageMs, LEAST_AVERAGE_MS) <= TARGET_MS).toBe(true);
+          expect(size === 1 || size * Math.max(averageMs, MIN_AVERAGE_MS) <= TARGET_BATCH_MS).toBe(true);
         });
       }),
     );

@@ -10,7 +10,7 @@ test("all that the loop hands out is read-only", () => {
     loop: Loop,
     consumer: ReturnType<Loop["add"]>,
     [queue]: Parameters<Parameters<Loop["add"]>[0]["createRunner"]>,
-    [job]: Parameters<Required<Runner>["left"]>,
+    [job]: Parameters<Required<Runner>["onJobGone"]>,
     [request]: Parameters<Required<Runner>["send"]>,
     call: ActiveCall,
     { budget, drainOf }: PreparedDrain,
@@ -32,13 +32,13 @@ test("all that the loop hands out is read-only", () => {
     // @ts-expect-error: a record in a list
     queue.leases[0]!.deadline = 0;
     // @ts-expect-error: a step of the loop's own
-    queue.claimSize.claimed(1, 1, 1);
+    queue.claimSize.noteClaim(1, 1, 1);
     // @ts-expect-error: a queue of the loop
-    loop.state.queues[0]!.taken = 0;
+    loop.state.queues[0]!.takenJobs = 0;
     // @ts-expect-error: a list of the loop
     loop.brokerQueues.pop();
     // @ts-expect-error: the state behind a consumer
-    consumer.state.taken = 0;
+    consumer.state.takenJobs = 0;
     // @ts-expect-error: a job
     job.needsPerson = true;
     // @ts-expect-error: a job's lease
@@ -60,7 +60,7 @@ test("all that the loop hands out is read-only", () => {
     // @ts-expect-error: a step of the drain's own
     budget.time.extendTo(0);
     // @ts-expect-error: a view is no state
-    budget.started(queue, call);
+    budget.noteCallStart(queue, call);
     // @ts-expect-error: the drain
     drainOf(loop).failure = undefined;
 

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { commandsOf } from "../../../bench/support/redis_cost.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
-import { OUTAGE_MS } from "../../../src/loop/outage.ts";
+import { TOLERATED_OUTAGE_MS } from "../../../src/loop/outage.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
@@ -124,7 +124,7 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await app.workerd.scheduled();
     // A cron's drain gives up by then.
     await Promise.all([
-      Bun.sleep(OUTAGE_MS * 2),
+      Bun.sleep(TOLERATED_OUTAGE_MS * 2),
       until("it has failed often", () => app.effects.get("error.store") > 6),
     ]);
     await broker.server.restart();

@@ -14,7 +14,7 @@ import { wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
 import { OBJECT_BROKER } from "../../../../adapters/sqlite/connection/durable_object_driver.ts";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../../../src/broker.ts";
 
-/** Resolves in the next turn of the event loop. The timer counts as I/O, so the clock moves. */
+/** Resolves in the next tick of the event loop. The timer counts as I/O, so the clock moves. */
 export function turn(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
 }

@@ -3,37 +3,37 @@
  *
  * @module
  */
-import { TARGET_MS } from "../../prefetch.ts";
+import { TARGET_BATCH_MS } from "../../prefetch.ts";
 import { ratedCallsClaimed, waitsBeforeClaim } from "./rates.ts";
 import type { ConnectionUse } from "./use.ts";
 
 /** Times are uneven, so the time before a request is planned this many times over. */
-const LEAD_FACTOR = 3;
+const LEAD_TIME_FACTOR = 3;
 /** Each call that is late with its request lets this many more start. Such a queue soon has all its slots. */
 const STARTS_PER_LATE_CALL = 8;
 
 /** Returns how many more calls may start if the queue has this many connections, including its open ones. */
 export function callsThatFit(use: ConnectionUse, connections: number, now: number): number {
   const served = Math.floor(connections * callsPerConnection(use));
-  const coming = callsExpectedForUnder(use, patienceMs(use), now);
+  const coming = callsAboutToFetch(use, keepConnectionMs(use), now);
   // Late calls suggest that jobs spend their time elsewhere. Requests in line disprove that.
-  const forLate = use.inLine > 0 ? 0 : (use.expected.size - coming) * STARTS_PER_LATE_CALL;
-  return Math.max(0, served + forLate - use.open - use.inLine - coming);
+  const forLate = use.queuedRequests > 0 ? 0 : (use.aboutToFetch.size - coming) * STARTS_PER_LATE_CALL;
+  return Math.max(0, served + forLate - use.openRequests - use.queuedRequests - coming);
 }
 
 /** Returns how many connections the queue has or is about to use. Other queues cannot plan with those. */
 export function connectionsTaken(use: ConnectionUse, now: number): number {
-  if (use.fetches === false) return use.open;
-  const calls = use.open + callsExpectedForUnder(use, TARGET_MS, now) + ratedCallsClaimed(use);
+  if (use.makesRequests === false) return use.openRequests;
+  const calls = use.openRequests + callsAboutToFetch(use, TARGET_BATCH_MS, now) + ratedCallsClaimed(use);
   // Requests in line get one connection. If each got one, a fan-out would shut out other queues.
-  if (calls === 0 && use.inLine > 0) return 1;
-  return Math.max(use.open, Math.ceil(calls / callsPerConnection(use)));
+  if (calls === 0 && use.queuedRequests > 0) return 1;
+  return Math.max(use.openRequests, Math.ceil(calls / callsPerConnection(use)));
 }
 
 /** True if the queue would start or claim a job on a free connection. */
 export function wantsConnection(use: ConnectionUse, now: number): boolean {
   const { queue } = use;
-  if (use.fetches === false || !queue.takesJobs || queue.freeSlots === 0) return false;
+  if (use.makesRequests === false || !queue.takesJobs || queue.freeSlots === 0) return false;
   // It has claimed jobs that wait to start.
   if (queue.waiting.length > 0) return !queue.isFillingBatch(now);
   if (queue.isClaiming) return false;
@@ -43,24 +43,24 @@ export function wantsConnection(use: ConnectionUse, now: number): boolean {
   return isClaimDue || (queue.holdsNoLease && !queue.foundEmpty);
 }
 
-/** Returns how many calls keep one connection busy, while none waits much longer than `TARGET_MS` (250 ms). */
+/** Returns how many calls keep one connection busy, while none waits much longer than `TARGET_BATCH_MS` (250 ms). */
 function callsPerConnection({ isMeasured, requestMs, leadMs = 0 }: ConnectionUse): number {
   // A quick first request says nothing of a job's later ones.
   if (!isMeasured || requestMs === undefined) return 1;
-  return 1 + (LEAD_FACTOR * leadMs + TARGET_MS) / Math.max(1, requestMs);
+  return 1 + (LEAD_TIME_FACTOR * leadMs + TARGET_BATCH_MS) / Math.max(1, requestMs);
 }
 
 /** Returns how long a connection is kept for a call's next request. After that, the call is late. */
-function patienceMs({ perCall = 1, slowestMs = 0 }: ConnectionUse): number {
+function keepConnectionMs({ requestsPerCall = 1, slowestMs = 0 }: ConnectionUse): number {
   // The usual job makes no request, so it would keep the connection in vain.
-  if (Math.round(perCall) === 0) return TARGET_MS;
+  if (Math.round(requestsPerCall) === 0) return TARGET_BATCH_MS;
   // A pause that is shorter than a request leaves no time for another job.
-  return Math.max(TARGET_MS, slowestMs);
+  return Math.max(TARGET_BATCH_MS, slowestMs);
 }
 
 /** Returns how many calls have been expected to make a request for less than this time. */
-function callsExpectedForUnder({ expected }: ConnectionUse, ms: number, now: number): number {
+function callsAboutToFetch({ aboutToFetch }: ConnectionUse, ms: number, now: number): number {
   let calls = 0;
-  for (const since of expected.values()) if (now < since + ms) calls += 1;
+  for (const since of aboutToFetch.values()) if (now < since + ms) calls += 1;
   return calls;
 }

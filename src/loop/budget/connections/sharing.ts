@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { TARGET_MS } from "../../prefetch.ts";
+import { TARGET_BATCH_MS } from "../../prefetch.ts";
 import { NEVER } from "../../times.ts";
 import type { DrainKind } from "../planning.ts";
 import { callsThatFit, connectionsTaken, wantsConnection } from "./demand.ts";
@@ -16,9 +16,9 @@ import { expectsMoreJobs, hasWaitedAtBroker, waitsBeforeClaim, winsTie } from ".
 import type { ConnectionUse } from "./use.ts";
 
 /** A request is slow if it takes this many milliseconds. */
-const SLOW_MS = 500;
+const SLOW_REQUEST_MS = 500;
 /** Slow requests leave a connection to a queue for this long after it was active, in milliseconds. */
-const KEPT_MS = 2_000;
+const KEPT_FOR_QUEUE_MS = 2_000;
 
 export interface ConnectionPool {
   /** The number of connections for handlers, and of those that no request has. */
@@ -32,14 +32,14 @@ export interface ConnectionPool {
 
 /** Returns how many more calls of a queue may start now. */
 export function callsToStart(pool: ConnectionPool, own: ConnectionUse, now: number): number {
-  if (own.fetches === false) return Infinity;
+  if (own.makesRequests === false) return Infinity;
   return callsThatFit(own, connectionsFor(pool, own, now), now);
 }
 
 /** Returns the most slots that a claim should fill. */
 export function slotsToClaim(pool: ConnectionPool, own: ConnectionUse, kind: DrainKind, now: number): number {
   // While other queues use connections, a queue with a rate claims only the jobs that can start.
-  if (waitsBeforeClaim(own) && others(pool, own).some((other) => connectionsTaken(other, now) > 0))
+  if (waitsBeforeClaim(own) && otherQueues(pool, own).some((other) => connectionsTaken(other, now) > 0))
     return callsToStart(pool, own, now);
   // A bounded drain has too few requests for small claims.
   if (kind === "bounded") return Infinity;
@@ -51,8 +51,8 @@ export function slotsToClaim(pool: ConnectionPool, own: ConnectionUse, kind: Dra
 
 /** Returns how many connections a queue may plan with, including its open ones. */
 function connectionsFor(pool: ConnectionPool, own: ConnectionUse, now: number): number {
-  const reachable = pool.free + own.open;
-  const share = Math.max(0, reachable - aboutToBeUsed(pool, own, now) - leftToOthers(pool, own, now));
+  const reachable = pool.free + own.openRequests;
+  const share = Math.max(0, reachable - reservedByOthers(pool, own, now) - leftToOthers(pool, own, now));
   // Jobs that have waited before their claim do not give way again.
   const reserved = hasWaitedAtBroker(own) ? Math.min(reachable, connectionsTaken(own, now)) : 0;
   if (reserved > share) return reserved;
@@ -60,13 +60,13 @@ function connectionsFor(pool: ConnectionPool, own: ConnectionUse, now: number): 
   // A drain that runs no job starts one, or its queues could wait for each other.
   if (own.queue.worker.running === 0) return 1;
   // A first job shows whether the queue needs connections at all, and may have to wait in line for that.
-  if (own.fetches === undefined && !waitsBeforeClaim(own)) return 1;
+  if (own.makesRequests === undefined && !waitsBeforeClaim(own)) return 1;
   return 0;
 }
 
 /** Returns how many connections other queues have taken, but not opened yet. */
-function aboutToBeUsed(pool: ConnectionPool, own: ConnectionUse, now: number): number {
-  return others(pool, own).reduce((sum, other) => sum + connectionsTaken(other, now) - other.open, 0);
+function reservedByOthers(pool: ConnectionPool, own: ConnectionUse, now: number): number {
+  return otherQueues(pool, own).reduce((sum, use) => sum + connectionsTaken(use, now) - use.openRequests, 0);
 }
 
 /** Returns how many connections a queue leaves for the next jobs of others. */
@@ -93,17 +93,20 @@ function queuesAhead({ uses }: ConnectionPool, own: ConnectionUse, now: number):
  * connection, or each of their jobs would wait for a slow request.
  */
 function queuesBetweenJobs(pool: ConnectionPool, own: ConnectionUse, now: number): ConnectionUse[] {
-  if (own.slowestMs !== undefined && own.slowestMs < SLOW_MS) return [];
-  return others(pool, own).filter(
+  if (own.slowestMs !== undefined && own.slowestMs < SLOW_REQUEST_MS) return [];
+  return otherQueues(pool, own).filter(
     (other) =>
-      other.fetches !== false && now < other.activeAt + KEPT_MS && connectionsTaken(other, now) === 0,
+      other.makesRequests !== false &&
+      now < other.activeAt + KEPT_FOR_QUEUE_MS &&
+      connectionsTaken(other, now) === 0,
   );
 }
 
 /** Returns when a waiting queue may get a connection that was kept in vain. */
-export function nextChanceAt({ uses }: ConnectionPool, own: ConnectionUse, now: number): number {
+export function reservationEndsAt({ uses }: ConnectionPool, own: ConnectionUse, now: number): number {
   if (!wantsConnection(own, now)) return NEVER;
-  const ends = [...uses.values()].flatMap(({ activeAt }) => [activeAt + TARGET_MS, activeAt + KEPT_MS]);
+  const activeAts = [...uses.values()].map(({ activeAt }) => activeAt);
+  const ends = activeAts.flatMap((at) => [at + TARGET_BATCH_MS, at + KEPT_FOR_QUEUE_MS]);
   return Math.min(...ends.filter((at) => at > now));
 }
 
@@ -114,10 +117,10 @@ export function mayConnect(pool: ConnectionPool, own: ConnectionUse | undefined,
   if (pool.free === 0) return false;
   // Only the last of several connections is ever kept, and only from jobs.
   if (pool.free > 1 || pool.limit === 1 || own === undefined) return true;
-  const without = others(pool, own).filter(({ open }) => open === 0);
+  const without = otherQueues(pool, own).filter(({ openRequests }) => openRequests === 0);
   const aboutToSend = without.filter((other) => connectionsTaken(other, now) > 0);
   // A queue without a connection only gives way if it loses the tie.
-  if (own.open === 0) return !aboutToSend.some((other) => winsTie(other, own));
+  if (own.openRequests === 0) return !aboutToSend.some((other) => winsTie(other, own));
   // Another queue's first connection goes before a further one of this queue.
   if (aboutToSend.length > 0 || without.some((other) => wantsConnection(other, now))) return false;
   // A running job waits for a queue that is between two jobs only if the next one is likely.
@@ -126,10 +129,10 @@ export function mayConnect(pool: ConnectionPool, own: ConnectionUse | undefined,
 
 /** True if a request of this queue goes before an earlier one in the line. */
 export function overtakes(own: ConnectionUse | undefined, earlier: ConnectionUse | undefined): boolean {
-  const [open, theirs] = [own?.open ?? 0, earlier?.open ?? 0];
+  const [open, theirs] = [own?.openRequests ?? 0, earlier?.openRequests ?? 0];
   return open === theirs ? winsTie(own, earlier) : open < theirs;
 }
 
-function others({ uses }: ConnectionPool, own: ConnectionUse): ConnectionUse[] {
+function otherQueues({ uses }: ConnectionPool, own: ConnectionUse): ConnectionUse[] {
   return [...uses.values()].filter((use) => use !== own);
 }

@@ -9,77 +9,78 @@ import type { HandlerCall } from "../../records.ts";
 import { AT_ONCE } from "../../times.ts";
 
 /** The weight of the newest request in the averages. It is low, because a job may mix quick and slow ones. */
-const WEIGHT = 0.1;
+const EMA_WEIGHT = 0.1;
 /** A queue whose calls make fewer requests on average needs no connection to start them. */
 const FEW_REQUESTS = 0.05;
 /** A call that goes on after this many responses is polling or paging, so its next ones will be alike. */
-const SEVERAL_RESPONSES = 4;
+const RESPONSES_TO_MEASURE = 4;
 
 export class ConnectionUse {
   readonly queue: QueueState;
   /** The number of its requests that have a connection, and of those that wait for one. */
-  open = 0;
-  inLine = 0;
+  openRequests = 0;
+  queuedRequests = 0;
   /** The calls that are about to make a request, and since when. */
-  readonly expected: Map<HandlerCall, number> = new Map();
+  readonly aboutToFetch: Map<HandlerCall, number> = new Map();
   /** Whether its jobs make requests. Undefined until one has made a request or has ended. */
-  fetches: boolean | undefined;
+  makesRequests: boolean | undefined;
   /** When it last started a call or got a response. */
   activeAt: number = AT_ONCE;
   /** True once a call of this drain has ended, or has had several responses and asks for more. */
   isMeasured = false;
   /** Moving averages: the requests of a call, the time before a request, and the time of a request. */
-  perCall: number | undefined;
+  requestsPerCall: number | undefined;
   leadMs: number | undefined;
   requestMs: number | undefined;
   /** The time of its slowest recent request. */
   slowestMs: number | undefined;
   /** The most requests that one call has had in flight. */
-  parallel = 0;
+  maxParallel = 0;
   /** The requests of each call. Those to the broker need no connection, and do not count. */
   readonly #requests = new WeakMap<HandlerCall, { made: number; inFlight: number }>();
 
   /** @param perJob The requests of a job in an earlier drain. */
   constructor(queue: QueueState, perJob: number | undefined) {
     this.queue = queue;
-    this.perCall = perJob;
-    this.fetches = perJob === undefined ? undefined : perJob > 0;
+    this.requestsPerCall = perJob;
+    this.makesRequests = perJob === undefined ? undefined : perJob > 0;
   }
 
-  started(call: HandlerCall): void {
+  noteCallStart(call: HandlerCall): void {
     this.activeAt = call.startedAt;
-    if (this.fetches !== false) this.expected.set(call, call.startedAt);
+    if (this.makesRequests !== false) this.aboutToFetch.set(call, call.startedAt);
   }
 
-  requested(call: HandlerCall, now: number): void {
-    this.fetches = true;
+  noteRequest(call: HandlerCall, now: number): void {
+    this.makesRequests = true;
     const { made = 0, inFlight = 0 } = this.#requests.get(call) ?? {};
     this.#requests.set(call, { made: made + 1, inFlight: inFlight + 1 });
-    this.isMeasured ||= made - inFlight >= SEVERAL_RESPONSES;
-    this.parallel = Math.max(this.parallel, inFlight + 1);
+    this.isMeasured ||= made - inFlight >= RESPONSES_TO_MEASURE;
+    this.maxParallel = Math.max(this.maxParallel, inFlight + 1);
     this.#stopExpecting(call, now);
   }
 
   /** Call when a request is over, even if it never got a connection. */
-  settled(call: HandlerCall): void {
+  noteRequestEnd(call: HandlerCall): void {
     const requests = this.#requests.get(call);
     if (requests) requests.inFlight -= 1;
   }
 
-  answered(call: HandlerCall, ms: number, now: number): void {
+  noteResponse(call: HandlerCall, ms: number, now: number): void {
     this.activeAt = now;
-    this.requestMs = movingAverage(this.requestMs, ms, WEIGHT);
-    this.slowestMs = Math.max(ms, movingAverage(this.slowestMs, ms, WEIGHT));
-    const makesAnother = this.perCall === undefined || this.#requestsOf(call) < Math.round(this.perCall);
-    if (makesAnother && !call.isOver) this.expected.set(call, now);
+    this.requestMs = movingAverage(this.requestMs, ms, EMA_WEIGHT);
+    this.slowestMs = Math.max(ms, movingAverage(this.slowestMs, ms, EMA_WEIGHT));
+    const makesAnother =
+      this.requestsPerCall === undefined || this.#requestsOf(call) < Math.round(this.requestsPerCall);
+    if (makesAnother && !call.isOver) this.aboutToFetch.set(call, now);
   }
 
-  ended(call: HandlerCall, now: number): void {
+  noteCallEnd(call: HandlerCall, now: number): void {
     this.isMeasured = true;
     // An expected request that never came has taken no time.
-    if (this.#stopExpecting(call, now)) this.requestMs &&= movingAverage(this.requestMs, 0, WEIGHT);
-    this.perCall = movingAverage(this.perCall, this.#requestsOf(call));
-    this.fetches = this.perCall >= FEW_REQUESTS;
+    if (this.#stopExpecting(call, now)) this.requestMs &&= movingAverage(this.requestMs, 0, EMA_WEIGHT);
+    this.requestsPerCall = movingAverage(this.requestsPerCall, this.#requestsOf(call));
+    this.makesRequests = this.requestsPerCall >= FEW_REQUESTS;
   }
 
   #requestsOf(call: HandlerCall): number {
@@ -87,8 +88,8 @@ export class ConnectionUse {
   }
 
   #stopExpecting(call: HandlerCall, now: number): boolean {
-    const since = this.expected.get(call);
-    if (since !== undefined) this.leadMs = movingAverage(this.leadMs, now - since, WEIGHT);
-    return this.expected.delete(call);
+    const since = this.aboutToFetch.get(call);
+    if (since !== undefined) this.leadMs = movingAverage(this.leadMs, now - since, EMA_WEIGHT);
+    return this.aboutToFetch.delete(call);
   }
 }

@@ -16,7 +16,7 @@ import { outsideHandlers, withDeadline } from "../../util/async.ts";
 /** The broker may need a second request to load its script. */
 const REQUESTS_PER_CALL = 2;
 
-export interface ErrandDeps {
+export interface SideRequestDeps {
   readonly platform: Platform;
   readonly queue: BrokerQueue;
   readonly state: QueueView;
@@ -25,33 +25,33 @@ export interface ErrandDeps {
   readonly changed: () => void;
 }
 
-export class Errands {
-  readonly #deps: ErrandDeps;
+export class SideRequests {
+  readonly #deps: SideRequestDeps;
   readonly #timers = new Set<CancelTimer>();
   #last: Promise<void> | undefined;
   isClosed = false;
 
-  constructor(deps: ErrandDeps) {
+  constructor(deps: SideRequestDeps) {
     this.#deps = deps;
   }
 
-  /** Runs an errand after this time, and ignores its failure. A drain or a stop waits for one that is due. */
-  after(ms: number, errand: () => Promise<void>): void {
+  /** Runs a task after this time, and ignores its failure. A drain or a stop waits for one that is due. */
+  after(ms: number, task: () => Promise<void>): void {
     const { platform, state, changed } = this.#deps;
     if (this.isClosed) return;
     if (ms > 0) {
       const cancel = platform.setTimer(ms, () => {
         this.#timers.delete(cancel);
-        this.after(0, errand);
+        this.after(0, task);
       });
       return void this.#timers.add(cancel);
     }
     const ended = (): void => {
-      state.endErrand();
+      state.endSideRequest();
       changed();
     };
-    state.beginErrand();
-    this.#last = Promise.resolve(this.#last).then(errand).then(ended, ended);
+    state.beginSideRequest();
+    this.#last = Promise.resolve(this.#last).then(task).then(ended, ended);
   }
 
   /** Calls the broker. Rejects if that fails, or if the worker may send no more requests. */
