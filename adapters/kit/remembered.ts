@@ -32,12 +32,12 @@ export class Remembered<V> {
   get(key: string, now: number): V | undefined {
     // Looking up a text costs more than this.
     if (this.#young.size === 0 && this.#old.size === 0) return undefined;
-    this.#turn(now);
+    this.#rotate(now);
     return this.#young.get(key) ?? this.#old.get(key);
   }
 
   set(key: string, value: V, now: number): void {
-    this.#turn(now);
+    this.#rotate(now);
     this.#young.set(key, value);
   }
 
@@ -46,7 +46,7 @@ export class Remembered<V> {
     this.#old.delete(key);
   }
 
-  #turn(now: number): void {
+  #rotate(now: number): void {
     if (this.#turnedAt === undefined) this.#turnedAt = now;
     const ageMs = now - this.#turnedAt;
     if (ageMs < this.#keepMs) return;

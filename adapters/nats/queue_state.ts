@@ -16,7 +16,7 @@ import { DelayedJobs } from "./delayed/known_jobs.ts";
 import { type DueTime, laterTail } from "./delayed/subjects.ts";
 import { Consumers } from "./delivery/consumers.ts";
 import { NatsLeases } from "./delivery/leases.ts";
-import { Admission } from "./limits/rate_gate.ts";
+import { RateGate } from "./limits/rate_gate.ts";
 import { Places } from "./limits/running_places.ts";
 import { Throttle } from "./limits/throttle.ts";
 import { HEADER, toNats } from "./messages/envelope.ts";
@@ -50,7 +50,7 @@ export class NatsQueueState {
   readonly places: Places;
   /** Set for good by the first signal to a job without a record. Claims then look for each job's record. */
   readonly signalsPlainJobs: Watched<true>;
-  readonly admission: Admission = new Admission(this);
+  readonly rateGate: RateGate = new RateGate(this);
   readonly leases = new NatsLeases();
   readonly delayed = new DelayedJobs();
   readonly clock = new ServerClock();

@@ -41,7 +41,7 @@ import { reportingSettings } from "./routes/guards.ts";
 import { TEST_SEAM, type TestSeam } from "./test_seam.ts";
 import { NestedDrains } from "./waking/nested_drains.ts";
 import { type Waking, waking, watchedHost } from "./waking/triggers.ts";
-import { unlistedHandlerCheck } from "./warnings/undeclared_queues.ts";
+import { undeclaredHandlerCheck } from "./warnings/undeclared_queues.ts";
 
 /** The methods that an app has, and each of its partitions. None needs `this`, so each can be a callback. */
 export interface JobsMethods extends ProducerMethods, Pick<WorkMethods, "drain" | "start"> {
@@ -116,7 +116,7 @@ export function jobsOn<Own extends Host>(
     host.waitUntil(Promise.resolve(work).catch(report));
   };
   const worker = (): WorkerDefinition => settings.worker(host.env);
-  const onEnqueued = unlistedHandlerCheck(worker);
+  const onEnqueued = undeclaredHandlerCheck(worker);
   const settings = resolveSettings(given, () => newContext("headers"), waitUntil, onEnqueued);
   const seam: TestSeam = {};
   const { partitions } = settings;

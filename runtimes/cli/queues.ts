@@ -43,8 +43,8 @@ export async function withBroker<T>(
     return await withPartitions(
       context,
       partitions,
-      async ({ admit, open }) => {
-        await admit(name);
+      async ({ verify, open }) => {
+        await verify(name);
         const { broker, spec } = await open(name);
         return await use(broker, spec);
       },

@@ -138,7 +138,7 @@ class KeptAlive {
 
 const deferred: (() => void)[] = [];
 
-/** Calls all waiting functions in one turn. Runs that go on together then share their next save. */
+/** Calls all waiting functions in one tick. Runs that go on together then share their next save. */
 function defer(fn: () => void): void {
   if (deferred.push(fn) > 1) return;
   setImmediate(() => {

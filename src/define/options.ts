@@ -265,7 +265,7 @@ export interface ResolvedOptions {
   /** @internal Returns the headers for a job that a handler creates. Call in the handler's context. */
   readonly headersFrom?: ((job: CreatingJob) => Readonly<Record<string, string>>) | undefined;
   /** @internal Called with each queue that the handler enqueues to. */
-  readonly warnIfUnlisted?: ((queue: Pick<QueueRef, "name">) => void) | undefined;
+  readonly warnIfUndeclared?: ((queue: Pick<QueueRef, "name">) => void) | undefined;
   readonly claimAhead: boolean;
   readonly renew: boolean;
   readonly batchSize: number;

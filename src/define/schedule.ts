@@ -121,7 +121,7 @@ export interface ScheduleHost {
   /** @internal True if a call of this many requests goes before new jobs, also beyond upkeep's share. */
   goesFirst?(requests: number): boolean;
   /** @internal Calls `work` when no other queue of a drain does its upkeep. */
-  inTurn?<T>(work: () => Promise<T>): Promise<T>;
+  serially?<T>(work: () => Promise<T>): Promise<T>;
   isStopping(): boolean;
   hasJobs(): boolean;
   /** True if no job can start, so that the next claim may be far off. */

@@ -7,13 +7,13 @@
 import { isEddyError } from "../errors.ts";
 import { partitionOfToken } from "../job/streams/token.ts";
 import type { PartitionList } from "../partitions/list.ts";
-import type { Admit } from "../partitions/list_check.ts";
+import type { Verify } from "../partitions/list_check.ts";
 import { queryOf } from "../util/query.ts";
 import { partitionOf } from "./routes/streams.ts";
 
 export interface PartitionApps {
   readonly list: PartitionList;
-  readonly admit: Admit;
+  readonly verify: Verify;
   appOf(name: string): (request: Request) => Response | Promise<Response>;
 }
 
@@ -32,7 +32,7 @@ export function splitPath(path: string): [scope: string, rest: string] {
 export function partitionsApp({
   list,
   appOf,
-  admit,
+  verify,
 }: PartitionApps): (request: Request) => Promise<Response> {
   return async (request) => {
     const url = new URL(request.url);
@@ -70,7 +70,7 @@ export function partitionsApp({
       if (!isEddyError(error)) throw error;
       return await answer(404, { error: error.message, code: "unknown-partition" });
     }
-    if (path === "/health") return await health(names.map((name) => admit(name).then(() => forward(name))));
+    if (path === "/health") return await health(names.map((name) => verify(name).then(() => forward(name))));
     if (path === "/v1/partitions" && request.method === "GET")
       return await answer(200, { partitions: names });
     if (scope === "" || isTooWide) {
@@ -80,7 +80,7 @@ export function partitionsApp({
     }
     const name = names[0] as string;
     try {
-      await admit(name);
+      await verify(name);
     } catch (error) {
       if (!isEddyError(error)) throw error;
       const code = error.code === "invalid-option" ? "not-configured" : error.code;

@@ -75,7 +75,7 @@ export class QueueRegistry {
   }
 
   /** Returns the queues that only the broker knows. They and their sizes may be a minute old. */
-  async others(): Promise<QueueSearch> {
+  async undeclared(): Promise<QueueSearch> {
     const { last } = this.#searches;
     if (last !== undefined && this.#platform.now() < last.expiresAt) return last;
     // A queue may have been deleted, and created again.
@@ -87,12 +87,12 @@ export class QueueRegistry {
   }
 
   /** False if the app only counts those queues. A Worker's tokens give no access to another app's jobs. */
-  get servesOthers(): boolean {
+  get servesUndeclared(): boolean {
     return !this.#isShortLived;
   }
 
-  async #servedOthers(): Promise<readonly string[]> {
-    return this.servesOthers ? (await this.others()).names : [];
+  async #servedUndeclared(): Promise<readonly string[]> {
+    return this.servesUndeclared ? (await this.undeclared()).names : [];
   }
 
   /** Notes that a queue was changed, so that its next sizes are not old. */
@@ -115,8 +115,8 @@ export class QueueRegistry {
 
   /** Returns the definition of a queue to read or change: the worker's, or one that only the broker knows. */
   async find(name: string): Promise<QueueDefinition> {
-    const isOther = !this.names.includes(name) && (await this.#servedOthers()).includes(name);
-    return isOther ? queue(name) : this.define(name);
+    const isUndeclared = !this.names.includes(name) && (await this.#servedUndeclared()).includes(name);
+    return isUndeclared ? queue(name) : this.define(name);
   }
 
   /**
@@ -155,9 +155,9 @@ export class QueueRegistry {
     const own = this.#definition?.queues.flatMap(({ handler }) =>
       handler.workflow || withPlain ? handler.queue.name : [],
     );
-    const others = async (): Promise<readonly string[]> =>
-      own ? this.#servedOthers() : allQueueNames(this.broker);
-    const names = named === undefined ? [...(own ?? []), ...(await others())] : [named];
+    const undeclared = async (): Promise<readonly string[]> =>
+      own ? this.#servedUndeclared() : allQueueNames(this.broker);
+    const names = named === undefined ? [...(own ?? []), ...(await undeclared())] : [named];
     return Promise.all(names.map((name) => this.target(name)));
   }
 
@@ -183,7 +183,7 @@ export class QueueRegistry {
   }
 
   /** Like {@linkcode QueueRegistry.read}, for a queue that this search has found. */
-  async readOther(name: string, { readings }: QueueSearch): Promise<QueueReading> {
+  async readUndeclared(name: string, { readings }: QueueSearch): Promise<QueueReading> {
     const reading = readings.get(name) ?? (await this.#read(queue(name)));
     readings.set(name, reading);
     return reading;

@@ -15,14 +15,14 @@ import { sleep, withDeadline } from "../util/async.ts";
 import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../worker/drain/drain.ts";
 import { DRAIN_COUNTS, drainCounts } from "../worker/history/entries.ts";
 import { listenerIn, logIn } from "./definition.ts";
-import type { Admit } from "./list_check.ts";
+import type { Verify } from "./list_check.ts";
 
 export type DrainFunction = typeof hostedDrain;
 
 /** The reasons for a drain's end. The report of several drains has the earliest in this list. */
 const ENDS: readonly DrainEnd[] = ["signal", "time", "requests", "jobs", "limits", "paused", "empty"];
 const USED_UP: readonly DrainEnd[] = ENDS.slice(0, 4);
-/** A turn needs requests to check its partition, to open a queue, and to claim and settle a job. */
+/** A drain needs requests to check its partition, to open a queue, and to claim and settle a job. */
 const LEAST_REQUESTS = 12;
 /**
  * A check that fails reports no requests. It may have opened a queue and read a record, with a script for
@@ -40,13 +40,13 @@ const CHECK_PAUSES_MS = [200, TOLERATED_OUTAGE_MS];
  */
 export async function drainPartitions(
   names: readonly string[],
-  admit: Admit,
+  verify: Verify,
   run: (name: string, drain: DrainFunction) => Promise<unknown>,
   platform: Platform,
   budget: BudgetOptions = {},
 ): Promise<DrainReport> {
   const { limits } = platform;
-  const takesTurns = [budget?.maxRequests, budget?.maxJobs, limits.requests, limits.cpuMs].some(
+  const isSerial = [budget?.maxRequests, budget?.maxJobs, limits.requests, limits.cpuMs].some(
     Number.isFinite,
   );
   const startedAt = platform.now();
@@ -66,7 +66,7 @@ export async function drainPartitions(
   ): Promise<DrainReport> => {
     const { maxRequests = deps.platform.limits.requests, maxMs } = deps.budget ?? {};
     const spent =
-      takesTurns && requests + reports.length > 0
+      isSerial && requests + reports.length > 0
         ? { ms: platform.now() - startedAt, requests, jobs: sum(reports, "jobs") }
         : NOTHING_SPENT;
     const before = deps.broker.requests;
@@ -87,13 +87,13 @@ export async function drainPartitions(
       else if (requests > 0 && maxRequests - requests < LEAST_REQUESTS) usedUp = "requests";
     }
   };
-  /** Admits a partition, and outlasts a short outage. Returns the requests of the last try. */
+  /** Verifies a partition, and outlasts a short outage. Returns the requests of the last try. */
   const check = async (name: string, withinMs: number): Promise<number> => {
-    // Partitions that are down must not use up the turns of the others.
-    const pausesMs = takesTurns ? sharedPausesMs : [...CHECK_PAUSES_MS];
+    // Partitions that are down must not use up the budget of the others.
+    const pausesMs = isSerial ? sharedPausesMs : [...CHECK_PAUSES_MS];
     for (;;) {
       try {
-        return await admit(name);
+        return await verify(name);
       } catch (error) {
         if (!(error instanceof BrokerError)) throw error;
         requests += FAILED_CHECK_REQUESTS;
@@ -123,14 +123,14 @@ export async function drainPartitions(
       await run(name, (...args) => drain(name, checkedInMs, ...args));
     } catch (error) {
       // The rest of a budget may be too small to open the queues.
-      if (!(error instanceof RangeError && takesTurns && reports.length > 0))
+      if (!(error instanceof RangeError && isSerial && reports.length > 0))
         failures.push(inPartition(name, error));
       else if (missed === undefined) usedUp ??= "requests";
     }
     if (leftMs() <= 0) usedUp ??= "time";
   };
 
-  if (!takesTurns) await Promise.all(waiting.splice(0).map(take));
+  if (!isSerial) await Promise.all(waiting.splice(0).map(take));
   while (waiting.length > 0 && usedUp === undefined)
     await take(waiting.splice(Math.floor(platform.random() * waiting.length), 1)[0] as string);
   if (failures.length > 0) throw failures[0];
@@ -146,7 +146,7 @@ function inPartition(name: string, error: unknown): unknown {
 /**
  * Adds up the reports of partitions.
  *
- * @param missed the reason if some partitions had no turn. Nobody knows what is left in them.
+ * @param missed the reason if some partitions were not drained. Nobody knows what is left in them.
  */
 export function joined(reports: readonly DrainReport[], missed?: DrainEnd): DrainReport {
   const left = (field: "left" | "leftReady" | "leftDelayed" | "leftHeld"): number | null =>

@@ -10,17 +10,17 @@ import { checkMembership, type WithBroker, WrongListError } from "./membership.t
 /**
  * Rejects if the partition is down or belongs to another list. Returns the requests that it took to find out.
  */
-export type Admit = (name: string) => Promise<number>;
+export type Verify = (name: string) => Promise<number>;
 
 const NEW_STORE =
   "This partition has a new broker. If it had jobs before, they are in the old one: check its URL, or run eddy move";
 
-export function admission(
+export function verifier(
   list: PartitionList,
   withBroker: WithBroker,
   warn: (text: string, partition: string) => void,
-): Admit {
-  const verdicts = new Map<string, WrongListError | "admitted">();
+): Verify {
+  const verdicts = new Map<string, WrongListError | "verified">();
   const started = new Map<string, Promise<number>>();
 
   const check = async (name: string): Promise<number> => {
@@ -41,13 +41,13 @@ export function admission(
       if (error instanceof WrongListError) verdicts.set(name, error);
       throw error;
     }
-    verdicts.set(name, "admitted");
+    verdicts.set(name, "verified");
     return requests;
   };
 
   return (name) => {
     const verdict = verdicts.get(name);
-    if (verdict !== undefined) return verdict === "admitted" ? Promise.resolve(0) : Promise.reject(verdict);
+    if (verdict !== undefined) return verdict === "verified" ? Promise.resolve(0) : Promise.reject(verdict);
     // Only calls that are made together share a check. A later one may belong to another invocation of a
     // Worker.
     const checking = started.get(name) ?? check(name);

@@ -12,11 +12,11 @@ import { asError, brokerBackoffMs, sleep } from "../util/async.ts";
 import { Events } from "../worker/events.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import { listenerIn } from "./definition.ts";
-import type { Admit } from "./list_check.ts";
+import type { Verify } from "./list_check.ts";
 
 export interface WorkersDeps {
   readonly definition: WorkerDefinition;
-  readonly admit: Admit;
+  readonly verify: Verify;
   readonly platform: Platform;
   readonly log: LogSink;
   /** True to keep trying even if no partition can be reached at the start. */
@@ -32,7 +32,7 @@ export interface WorkersDeps {
 export async function startWorkers(
   names: readonly string[],
   start: (name: string) => Promise<RunningWorker>,
-  { definition, admit, platform, log, waits = false, signal }: WorkersDeps,
+  { definition, verify, platform, log, waits = false, signal }: WorkersDeps,
 ): Promise<RunningWorker> {
   const running = new Map<string, RunningWorker>();
   const events = new Events();
@@ -47,7 +47,7 @@ export async function startWorkers(
   const keepRunning = async (partition: string, index: number): Promise<void> => {
     for (let failures = 1; !stopping.signal.aborted; failures += 1) {
       try {
-        await admit(partition);
+        await verify(partition);
         if (stopping.signal.aborted) break;
         const worker = await start(partition);
         running.set(partition, worker);

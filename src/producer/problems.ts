@@ -8,7 +8,7 @@ import { NOT_UNDONE } from "../define/failed_job.ts";
 import { BrokerError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { groupByError } from "../job/error_groups.ts";
-import { type FAILING, hasEnded, type ListedRun, type RunFilter, withoutTurn } from "../job/list/types.ts";
+import { type FAILING, hasEnded, type ListedRun, type RunFilter, withoutIndex } from "../job/list/types.ts";
 import { readSaved } from "../job/saved.ts";
 import { causeIn } from "../root_cause.ts";
 import { listRuns } from "../workflow/list/list.ts";
@@ -130,7 +130,7 @@ function findingOf(kind: ProblemKind, run: ListedRun): Omit<Finding, "hasMore"> 
   return {
     kind,
     isOfRuns: true,
-    step: step && withoutTurn(step),
+    step: step && withoutIndex(step),
     error: left ? NOT_UNDONE[left.reason] : (run.error ?? ""),
     remedy: remedyOf(run),
     since: (!left && run.failingSince) || run.changedAt,

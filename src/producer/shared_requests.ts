@@ -154,7 +154,7 @@ export class SharedRequests {
   #end(call: Call, sent: Sent): void {
     call.resolve(sent);
     for (const key of call.keys) if (this.#busyKeys.get(key) === call) this.#busyKeys.delete(key);
-    // The caller may call again in this turn.
+    // The caller may call again in this tick.
     this.#plan(true);
   }
 }

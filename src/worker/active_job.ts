@@ -459,7 +459,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
     const enqueuer = scope?.enqueuer ?? this.#allFollowUps.ofHandler;
     const { promise, ended } = enqueuer.track(start(enqueuer));
     if (this.#isTooLate) this.log.error(this.#endedBefore("job.enqueue").message);
-    scope?.order.prolongTurn(ended);
+    scope?.order.prolongRound(ended);
     return promise;
   }
 
@@ -477,7 +477,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
       platform: { randomId: enqueuer.randomId, wallNow: () => platform.wallNow() },
       log,
       inherited: this.headersForNewJob(),
-      warnIfUnlisted: this.#context.options.warnIfUnlisted,
+      warnIfUndeclared: this.#context.options.warnIfUndeclared,
     };
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;

@@ -104,7 +104,7 @@ export class RecordKeeper implements ScheduleKeeper {
    * some stay due, because a single claim can bring more work than one sweep does.
    */
   protected readonly sweep = (first: RecordPage): Promise<boolean> =>
-    this.#host?.inTurn?.(() => this.#sweep(first)) ?? this.#sweep(first);
+    this.#host?.serially?.(() => this.#sweep(first)) ?? this.#sweep(first);
 
   async #sweep(first: RecordPage): Promise<boolean> {
     const { platform, log, budget } = this.context;

@@ -68,7 +68,7 @@ export class ScheduleLink implements ScheduleHost {
     }
   }
 
-  inTurn<T>(work: () => Promise<T>): Promise<T> {
+  serially<T>(work: () => Promise<T>): Promise<T> {
     const { budget } = this.#deps;
     return budget?.isRemote ? budget.requests.upkeepLock.run(work) : work();
   }

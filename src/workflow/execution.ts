@@ -252,7 +252,7 @@ export class Execution implements RunEngine {
 
   #runHost(): RunHost {
     const { platform, queue, broker, log } = this.#context;
-    const { warnIfUnlisted } = this.#context.options;
+    const { warnIfUndeclared } = this.#context.options;
     const { scope } = this.#job;
     const value = scope?.value;
     return {
@@ -261,7 +261,7 @@ export class Execution implements RunEngine {
         return value;
       },
       queue: queue as QueueRef,
-      target: () => ({ broker, platform, log, warnIfUnlisted, inherited: this.#job.headersForNewJob() }),
+      target: () => ({ broker, platform, log, warnIfUndeclared, inherited: this.#job.headersForNewJob() }),
       now: () => this.#now,
       ...reporting(this.#job, this.#attempts, () => (this.#ending ? undefined : this.#run)),
     };
@@ -440,7 +440,7 @@ export class Execution implements RunEngine {
     const goesOn = type === "start" || type === "wait";
     if (goesOn && this.#now >= lookups.dueAt) return void (await lookups.refresh());
     if (goesOn && lookups.isBehind) this.#attempts.withdraw();
-    else if (goesOn) work.admit();
+    else if (goesOn) work.startSteps();
     let hasActed = false;
     for (const command of commands) {
       if (this.#ending !== undefined || (hasActed && work.isFull)) return;

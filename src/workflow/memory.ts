@@ -3,7 +3,7 @@
  * journal counts with its whole size, because its function may keep every value.
  *
  * Large journals share a number of bytes. One more may run beside them at any size, so some run can always
- * end. So may one run that has to stop. Runs poll for their turn, because on Workers an invocation must not
+ * end. So may one run that has to stop. Runs poll for room, because on Workers an invocation must not
  * act for another.
  *
  * @module

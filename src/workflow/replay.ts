@@ -1,5 +1,5 @@
 /**
- * Runs a workflow's function against its journal. The function runs in turns: it gets one outcome, and goes on
+ * Runs a workflow's function against its journal. The function runs in rounds: it gets one outcome, and goes on
  * until it is blocked. Calls that the journal has are compared with it. Later ones are added.
  *
  * @module
@@ -71,9 +71,9 @@ interface MadeCall extends CallWork {
   /** Its place among the outcomes that the function has got. */
   place?: number;
   readonly use?: PromiseUse;
-  /** The turn that has made it. */
-  readonly turn: number;
-  /** The value of `run.now()` in that turn. */
+  /** The round that has made it. */
+  readonly round: number;
+  /** The value of `run.now()` in that round. */
   readonly now: number;
   /** The calls that lose when this one ends, for each of its races. */
   readonly races: (readonly Call[])[];
@@ -113,10 +113,10 @@ export class Replay implements FunctionState {
   #position = 0;
   /** The latest time among the outcomes that the function has got. Workers' clocks differ. */
   #now: number;
-  #isInTurn = false;
-  /** The last turn in which the function has made a call. */
+  #isInRound = false;
+  /** The last round in which the function has made a call. */
   #calledIn = 0;
-  /** A helper may throw a failure again in any later turn. */
+  /** A helper may throw a failure again in any later round. */
   #hadFailure = false;
   /** The calls that the function can await. */
   readonly #open = new Set<Call>();
@@ -127,8 +127,8 @@ export class Replay implements FunctionState {
   #canGoOn = false;
   #onStop: (() => void) | undefined;
   #interruption: Error | undefined;
-  /** The number of turns so far. */
-  turns = 0;
+  /** The number of rounds so far. */
+  rounds = 0;
 
   constructor(journal: Journal, host: ReplayHost) {
     this.#journal = journal;
@@ -218,7 +218,7 @@ export class Replay implements FunctionState {
   async start(fn: () => unknown, isFirstTime: boolean): Promise<void> {
     this.isRepeating = !isFirstTime;
     this.#canGoOn = true;
-    await this.#turn(() => {
+    await this.#round(() => {
       new Promise((resolve) => resolve(fn())).then(
         (value) => this.end({ value }),
         (error) => {
@@ -261,7 +261,7 @@ export class Replay implements FunctionState {
     if (!(error ?? failure)) this.#release(call, made);
     this.isRepeating = isRepeat;
     this.#hadFailure ||= Boolean(error ?? failure);
-    await this.#turn(() => {
+    await this.#round(() => {
       const thrown = failure
         ? errorOfChild({ queue: call.queue as string, id: call.id as string }, failure)
         : error && new StepError(call.name, structuredClone(error));
@@ -269,7 +269,7 @@ export class Replay implements FunctionState {
       this.#thrownBy.set(thrown, call);
       reject(thrown);
     });
-    const isPassed = made.turn < this.#calledIn && this.#calledIn < this.turns && made.races.length === 0;
+    const isPassed = made.round < this.#calledIn && this.#calledIn < this.rounds && made.races.length === 0;
     const isIgnored = made.use?.hasLost || (isPassed && made.use?.isUsed);
     if (call.outcome?.message && isIgnored && !isRepeat && !(this.returned ?? this.halt))
       this.#host.onIgnored(call.name);
@@ -277,18 +277,18 @@ export class Replay implements FunctionState {
   }
 
   /** Frees the value, the promise and the closure of a call that has succeeded, unless an undo needs them. */
-  #release(call: Call, { step, undo, place, turn, now }: MadeCall): void {
+  #release(call: Call, { step, undo, place, round, now }: MadeCall): void {
     if ((call.kind !== "step" && call.kind !== "child") || undo || call.outcome?.left === "undos") return;
     const settled = step && { step: { settings: step.settings, work: noWork } };
-    this.#made.set(call, { ...settled, place: place as number, turn, now, races: [] });
+    this.#made.set(call, { ...settled, place: place as number, round, now, races: [] });
     this.#journal.dropValue(call);
   }
 
-  async #turn(begin: () => void): Promise<void> {
+  async #round(begin: () => void): Promise<void> {
     const { platform, onRejection } = this.#host;
     const enter = (): void => {
-      this.#isInTurn = true;
-      this.turns += 1;
+      this.#isInRound = true;
+      this.rounds += 1;
       begin();
     };
     if (this.#hadFailure && platform.containRejections)
@@ -301,7 +301,7 @@ export class Replay implements FunctionState {
       await this.#read();
       await this.#quiet();
     }
-    this.#isInTurn = false;
+    this.#isInRound = false;
   }
 
   /** Resolves in a later tick of the event loop, when no promise has a callback left to run. */
@@ -370,11 +370,11 @@ export class Replay implements FunctionState {
     else {
       this.#canGoOn = !this.hasEnded;
       const oldest = this.#open.values().find(({ kind }) => kind !== "signal" && kind !== "message");
-      if (oldest && this.#made.get(oldest)?.turn !== this.turns) this.unordered.add(call.name);
+      if (oldest && this.#made.get(oldest)?.round !== this.rounds) this.unordered.add(call.name);
       this.#position += 1;
-      this.#calledIn = this.turns;
+      this.#calledIn = this.rounds;
       const use = watchUse(pending.promise);
-      this.#made.set(call, { ...work, pending, use, races: [], turn: this.turns, now: this.#now });
+      this.#made.set(call, { ...work, pending, use, races: [], round: this.rounds, now: this.#now });
       this.#open.add(call);
       this.#callOf.set(pending.promise, call);
     }
@@ -523,7 +523,7 @@ export class Replay implements FunctionState {
   /** Returns false if the function's move does not count. */
   #isOnTime(verb: string): boolean {
     this.#endRead?.();
-    if (this.#isInTurn) return (this.blocked ?? this.halt) === undefined;
+    if (this.#isInRound) return (this.blocked ?? this.halt) === undefined;
     if (this.#host.workflow.allowsReads && (this.failedRead ?? this.halt ?? this.#journal.halt)) return false;
     const advice = this.#host.workflow.allowsReads ? READ_FIRST : STUCK_RUN_ADVICE;
     const reason = `The workflow ${verb} after it has awaited something that is not a call of run. ${advice}`;

@@ -55,8 +55,8 @@ export interface RunHost extends Pick<Run, "log" | "progress" | "write"> {
 /** No method needs `this`, so the function can take them apart. */
 export function createRun(fields: RunFields, workflow: Workflow, replay: Replay, host: RunHost): Run {
   const waits = new Map<string, Call | undefined>();
-  /** The receives of each name that may be open, and the turn that has made them. */
-  const receives = new Map<string, { readonly turn: number; readonly calls: (Call | undefined)[] }>();
+  /** The receives of each name that may be open, and the round that has made them. */
+  const receives = new Map<string, { readonly round: number; readonly calls: (Call | undefined)[] }>();
   const once =
     <Args extends unknown[]>(effect: (...args: Args) => void) =>
     (...args: Args): void => {
@@ -114,15 +114,15 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
     },
     receive(name: string, options: WaitOptions = {}): Promise<unknown> {
       const until = untilSignal("receive", name, options);
-      const { turn, calls = [] } = receives.get(name) ?? {};
-      const isTogether = turn === replay.turns;
+      const { round, calls = [] } = receives.get(name) ?? {};
+      const isTogether = round === replay.rounds;
       if (!isTogether && calls.some((call) => call !== undefined && replay.isOpen(call)))
         throw new InvalidOptionError(
           `An earlier run.receive("${name}") is still open, and would take the next message. Await it, or close it with run.race`,
         );
       const promise = replay.call({ kind: "message", name, until });
       receives.set(name, {
-        turn: replay.turns,
+        round: replay.rounds,
         calls: [...(isTogether ? calls : []), replay.callOf(promise)],
       });
       return promise;

@@ -99,7 +99,7 @@ export class RunStore implements Work {
     this.#needed = this.text.version;
   }
 
-  /** Resolves with the first `admit` after the broker has all changes so far. */
+  /** Resolves with the first `startSteps` after the broker has all changes so far. */
   stored(): Promise<void> {
     const step = { version: this.text.version, ...Promise.withResolvers<void>() };
     this.#waiting.push(step);
@@ -142,7 +142,7 @@ export class RunStore implements Work {
   }
 
   /** Lets the steps begin whose starts are stored. Call when the run has acted on all its signals. */
-  admit(): void {
+  startSteps(): void {
     while ((this.#waiting[0]?.version ?? Infinity) <= this.#confirmed) this.#waiting.shift()?.resolve();
   }
 

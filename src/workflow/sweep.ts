@@ -38,7 +38,7 @@ import { unlistCleared } from "./list/removal.ts";
 import { sweepList } from "./list/sweep.ts";
 
 const LONGEST_GAP_MS = 86_400_000;
-/** One call handles this many owners, so that the queue's claims and schedules get their turn. */
+/** One call handles this many owners, so that the queue's claims and schedules are not held up. */
 const MAX_OWNERS = 20;
 /** An owner with fewer pages is deleted in one write with the other owners. */
 const MAX_PAGES_IN_BATCH = MAX_RECORDS / MAX_OWNERS - 1;

@@ -49,13 +49,13 @@ export async function moveIn(
   );
   const hasState = await intake.ensureStreams(api, arrivals);
   const refused = await refusedArrivals(tracking, api, arrivals);
-  const admitted = arrivals.filter((one) => !refused.has(one));
+  const accepted = arrivals.filter((one) => !refused.has(one));
   const now = clock.latest(queue.now());
-  const entries = await allEnded(admitted.map((one) => prepare(queue, api, one, hasState)));
+  const entries = await allEnded(accepted.map((one) => prepare(queue, api, one, hasState)));
   const older = await allEnded(
-    admitted.map(({ job }) => (job.dedupe ? results.entriesBesideWindow(api, job.id) : [])),
+    accepted.map(({ job }) => (job.dedupe ? results.entriesBesideWindow(api, job.id) : [])),
   );
-  const arriving = admitted.map(async ({ moved: job, name }, at) => {
+  const arriving = accepted.map(async ({ moved: job, name }, at) => {
     const entry = entries[at];
     const { stream, subject, headers } = placeOf(queue, job, name, now, entry !== undefined);
     const all: HeaderList = entry

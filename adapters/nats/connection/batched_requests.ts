@@ -12,7 +12,7 @@ import type { JetStreamApi, MessageQuery, StoredMessage } from "./jetstream_api.
 export const MAX_READS = 40;
 const MAX_OTHERS = 1_000;
 /** A batch stays open for this many ticks of the microtask queue. */
-const GATHER_TURNS = 8;
+const GATHER_TICKS = 8;
 
 type Send<Item, Result> = (
   api: JetStreamApi,
@@ -29,7 +29,7 @@ export function batched<Item, Result>(
   const open = new WeakMap<JetStreamApi, Map<string, Call[]>>();
 
   async function flush(api: JetStreamApi, key: string, calls: Call[]): Promise<void> {
-    for (let turn = 0; turn < GATHER_TURNS; turn += 1) await undefined;
+    for (let tick = 0; tick < GATHER_TICKS; tick += 1) await undefined;
     open.get(api)?.delete(key);
     for (let from = 0; from < calls.length; from += most) {
       const some = calls.slice(from, from + most);

@@ -110,13 +110,13 @@ export class NatsClaim extends Chained implements PullOwner {
 
   /** How many more jobs the claim has room for, as far as is known without a request. */
   get room(): number {
-    const { admission, places } = this.#queue;
+    const { rateGate, places } = this.#queue;
     const { max, maxBytes = Infinity } = this.request;
     const count = this.earlier.length + this.messages.length;
     const fitting = Math.floor((maxBytes * Math.max(1, count)) / (1 + this.#bytes));
     return this.#isOver()
       ? 0
-      : Math.min(Math.min(max, fitting) - count, admission.room.jobs, places.room.jobs);
+      : Math.min(Math.min(max, fitting) - count, rateGate.room.jobs, places.room.jobs);
   }
 
   get #bytes(): number {
@@ -155,7 +155,7 @@ export class NatsClaim extends Chained implements PullOwner {
       if (timetable.root.value?.dueAt !== undefined && clock.isStale(queue.now()))
         await this.#readTimetable();
       const from = queue.now();
-      const isEmpty = pollsAgain && !queue.admission.expectsJobs && this.#isStreamEmpty(session);
+      const isEmpty = pollsAgain && !queue.rateGate.expectsJobs && this.#isStreamEmpty(session);
       if (!this.isPaused && (await this.#pollWithinPlaces(session))) return;
       if (this.#blockedMs() > 0) {
         // A claim that waits is notified when a limit is lifted. A claim that may not wait has to ask.
@@ -216,8 +216,8 @@ export class NatsClaim extends Chained implements PullOwner {
   /** Returns for how many milliseconds a pause or a limit allows no job. */
   #blockedMs(): number {
     if (this.isPaused) return Infinity;
-    const { admission, places } = this.#queue;
-    return this.isMove ? 0 : Math.max(admission.room.waitMs, places.room.waitMs);
+    const { rateGate, places } = this.#queue;
+    return this.isMove ? 0 : Math.max(rateGate.room.waitMs, places.room.waitMs);
   }
 
   /** Never rejects. */
@@ -234,14 +234,14 @@ export class NatsClaim extends Chained implements PullOwner {
 
   /** Polls for as many messages as the queue's limits allow. Returns true if any may start. */
   async #pollWithinPlaces(session: NatsSession): Promise<boolean> {
-    const { places, admission } = this.#queue;
+    const { places, rateGate } = this.#queue;
     const { messages, earlier, request } = this;
     let max = request.max - earlier.length;
     const api = new JetStreamApi(session, "claim", this.timeoutMs);
     const take = async (more: number): Promise<number> =>
       Math.max(0, (await places.take(api, request.leaseId, earlier.length + more)) - earlier.length);
     // With a backlog, all workers would pull for the same place. An idle worker takes none while it waits.
-    const takesFirst = places.isOn && !this.isMove && admission.expectsJobs && admission.room.jobs > 0;
+    const takesFirst = places.isOn && !this.isMove && rateGate.expectsJobs && rateGate.room.jobs > 0;
     if (places.isOn && !this.isMove) await places.refresh(api);
     if (!this.isMove) max = takesFirst ? await take(max) : Math.min(max, places.room.jobs);
     try {
@@ -255,29 +255,29 @@ export class NatsClaim extends Chained implements PullOwner {
   }
 
   async #pollWithinRate(api: JetStreamApi, max: number, mayWait: boolean): Promise<void> {
-    const { throttle, admission } = this.#queue;
+    const { throttle, rateGate } = this.#queue;
     if (this.#urgentAt() <= this.#queue.now() && (await this.#pollUrgent(api, max))) return;
     const { jobs, isReserved } = throttle.isOn
-      ? await admission.allow(api, max)
+      ? await rateGate.allow(api, max)
       : { jobs: max, isReserved: false };
     try {
       if (jobs > 0) await this.#poll(api.session, jobs, isReserved || !mayWait ? -Infinity : this.#endsAt());
     } finally {
       // Messages that came before an error are delivered too. And limits may have begun during the wait.
-      admission.expectsJobs = this.messages.length >= jobs || this.isFull;
-      this.#isLimited = admission.expectsJobs && jobs < max;
-      if (isReserved || (throttle.isOn && this.messages.length > 0)) await this.#keepOnly(this.#admit(api));
+      rateGate.expectsJobs = this.messages.length >= jobs || this.isFull;
+      this.#isLimited = rateGate.expectsJobs && jobs < max;
+      if (isReserved || (throttle.isOn && this.messages.length > 0)) await this.#keepOnly(this.#grant(api));
     }
   }
 
   /** Counts the messages for the rate. Returns how many of the first ones may be delivered. */
-  async #admit(api: JetStreamApi): Promise<number> {
-    const { admission } = this.#queue;
-    if (this.isAbandoned || this.isPaused) return await admission.admit(api, 0);
+  async #grant(api: JetStreamApi): Promise<number> {
+    const { rateGate } = this.#queue;
+    if (this.isAbandoned || this.isPaused) return await rateGate.grant(api, 0);
     const expired = await putExpiredFirst(this.#queue, api, this.messages);
     // Their room is free again, so the next claim need not wait.
     this.isFull ||= expired > 0;
-    return expired + (await admission.admit(api, this.messages.length - expired));
+    return expired + (await rateGate.grant(api, this.messages.length - expired));
   }
 
   /** Returns when to poll for urgent jobs, on the broker's clock. A delayed job may be one. */
@@ -311,17 +311,17 @@ export class NatsClaim extends Chained implements PullOwner {
 
   /** Releases the messages that the limits have no room for, or all if they cannot be counted. */
   async #keepOnly(counting: Promise<number>): Promise<void> {
-    const { admission } = this.#queue;
+    const { rateGate } = this.#queue;
     const { messages } = this;
-    let admitted = 0;
+    let granted = 0;
     try {
-      admitted = await counting;
+      granted = await counting;
     } finally {
-      if (admitted < messages.length) {
+      if (granted < messages.length) {
         this.#isLimited = true;
         this.isFull = false;
-        admission.expectsJobs = true;
-        this.#late(...messages.splice(admitted));
+        rateGate.expectsJobs = true;
+        this.#late(...messages.splice(granted));
       }
     }
   }

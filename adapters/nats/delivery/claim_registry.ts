@@ -18,7 +18,7 @@ import { KeyStock } from "../keys/stock.ts";
 import { type PulledJob, receivedDeliveries, storedMs } from "../messages/pulled_job.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { Provisioning } from "../streams/provisioning.ts";
-import { needsAdmission } from "../tracking/holding.ts";
+import { needsTakeover } from "../tracking/holding.ts";
 import type { Tracking } from "../tracking/tracking.ts";
 import { NatsClaim } from "./claim.ts";
 import type { HeldDelivery, NatsLease } from "./leases.ts";
@@ -179,7 +179,7 @@ export class NatsClaims {
     this.#tracking.sweeper.startIfDue(claim.timeoutMs, queue.leaseMs);
     const { value, isStale } = queue.signalsPlainJobs;
     if (value || isStale) for (const message of messages) message.mayHaveSignals = true;
-    if (!messages.some(needsAdmission)) return undefined;
+    if (!messages.some(needsTakeover)) return undefined;
     const failure = await this.#dropStale(claim);
     if (messages.length > 0) return undefined;
     if (failure !== undefined || queue.now() + claim.timeoutMs / 2 >= claim.failAt) return failure;
@@ -231,12 +231,12 @@ export class NatsClaims {
     const hasKeys = !claim.isMove && open.some(({ envelope }) => envelope.turn !== undefined);
     const gate = hasKeys && (await connecting.then((api) => new KeyGate(queue, api, open)).catch(() => {}));
     const results = await Promise.allSettled(
-      open.map(async (message) => this.#tracking.holding.admit(await connecting, message)),
+      open.map(async (message) => this.#tracking.holding.takeOver(await connecting, message)),
     );
-    const dropped = open.filter(({ isAdmitted }) => !isAdmitted);
+    const dropped = open.filter(({ isTakenOver }) => !isTakenOver);
     // This acks the stale ones.
     this.#release(takeOut(claim, dropped));
-    const keyed = open.filter(({ isAdmitted, key }) => isAdmitted && key !== undefined);
+    const keyed = open.filter(({ isTakenOver, key }) => isTakenOver && key !== undefined);
     const failure = gate && keyed.length > 0 ? await this.#passGate(claim, gate, keyed) : undefined;
     return failure ?? results.find((result) => result.status === "rejected")?.reason;
   }
@@ -260,7 +260,7 @@ export class NatsClaims {
 
   /** True if the message may be stale. If this worker holds it, it only replaces that delivery. */
   #isUnchecked(message: PulledJob, now: number): boolean {
-    return needsAdmission(message) && !this.#queue.leases.holds(message, now);
+    return needsTakeover(message) && !this.#queue.leases.holds(message, now);
   }
 
   /** If the stream no longer exists, creates it for the next claim. Returns the error to report. */

@@ -24,7 +24,7 @@ import type { NatsQueueState } from "../queue_state.ts";
 import type { Provisioning } from "../streams/provisioning.ts";
 import { type Publication, tryPublish } from "../streams/publish.ts";
 import { stillStored } from "../streams/skipped_jobs.ts";
-import { type Holding, needsAdmission } from "../tracking/holding.ts";
+import { type Holding, needsTakeover } from "../tracking/holding.ts";
 import type { Consumer } from "./consumers.ts";
 import { destinationOf } from "./destination.ts";
 import type { HeldDelivery } from "./leases.ts";
@@ -185,15 +185,15 @@ export class Settling {
     const verdict = { kind: "release" } as const;
     const plain: Ruling[] = [];
     const tracked: TrackedRuling[] = [];
-    const admitting = helds.map(async (held, at) => {
-      if (needsAdmission(held.message)) await this.#holding.admit(api, held.message);
+    const takeovers = helds.map(async (held, at) => {
+      if (needsTakeover(held.message)) await this.#holding.takeOver(api, held.message);
       if (held.isTooLarge) return;
       if (this.#holding.takes(held, verdict)) tracked.push([held, verdict, at]);
       else plain.push([held, verdict]);
     });
-    await Promise.allSettled(admitting);
+    await Promise.allSettled(takeovers);
     await allEnded([
-      ...admitting,
+      ...takeovers,
       this.#move(api.session, plain, verb, timeoutMs),
       this.#commit(api, tracked),
     ]);

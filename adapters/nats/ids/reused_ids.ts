@@ -18,7 +18,7 @@ import { readFreed, skipRecords } from "./freed_ids.ts";
 import type { Refusal, TakenIds } from "./taken_ids.ts";
 
 type NamedJob = OutgoingJob & { readonly uid: string };
-export type Admission = Refusal | { readonly freedId: string };
+export type IdCheck = Refusal | { readonly freedId: string };
 
 export function freesIdAtEnd({ job, dedupeWindowMs }: OutgoingJob): boolean {
   return dedupeWindowMs === 0 && job.dedupe && !job.unique && !job.replacesDone;
@@ -34,7 +34,7 @@ export class ReusedIds {
   }
 
   /** Returns the message id for a job, or the reason not to store it. */
-  async admit(api: JetStreamApi, { job: { id }, uid }: NamedJob): Promise<Admission> {
+  async check(api: JetStreamApi, { job: { id }, uid }: NamedJob): Promise<IdCheck> {
     const { store } = this.#queue;
     const [own, freed] = await Promise.all([
       store.read<JobRecord>(api, jobRecordKey({ id, uid })),
@@ -60,12 +60,12 @@ export class ReusedIds {
   }
 
   /**
-   * Call if the server has kept an admitted job out, for the message with this sequence. That may belong to a
+   * Call if the server has kept an accepted job out, for the message with this sequence. That may belong to a
    * job that has ended without a record.
    */
-  async admitAgain(api: JetStreamApi, one: NamedJob, sequence: number): Promise<Admission> {
+  async checkAgain(api: JetStreamApi, one: NamedJob, sequence: number): Promise<IdCheck> {
     if (await getMessage(api, this.#queue.names.jobs, { seq: sequence })) return "duplicate";
-    const again = await this.admit(api, one);
+    const again = await this.check(api, one);
     if (typeof again === "string") return again;
     // Otherwise another job has come and ended during this enqueue.
     return again.freedId === one.freedId ? { freedId: `after:${sequence}:${one.job.id}` } : "duplicate";

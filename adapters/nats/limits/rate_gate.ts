@@ -36,7 +36,7 @@ interface OwnReservation {
   left: number;
 }
 
-export class Admission {
+export class RateGate {
   /** True if the next pull will probably find jobs. */
   expectsJobs = false;
   readonly #queue: ThrottledQueue;
@@ -45,8 +45,8 @@ export class Admission {
   readonly #ended = new Map<string, readonly RateUse[]>();
   /** For how many claims to reserve. It grows while the worker comes back quickly. */
   #claims = 1;
-  /** Set from an admission until the next claim, on the broker's clock. */
-  #admittedAt: number | undefined;
+  /** Set from a grant until the next claim, on the broker's clock. */
+  #grantedAt: number | undefined;
 
   constructor(queue: ThrottledQueue) {
     this.#queue = queue;
@@ -60,7 +60,7 @@ export class Admission {
     return jobs > 0 ? { jobs, waitMs: 0 } : roomIn(throttle.ledger.value ?? {}, throttle.now());
   }
 
-  /** Returns how many messages a claim may pull. With a reservation it must call `admit` without waiting. */
+  /** Returns how many messages a claim may pull. With a reservation it must call `grant` without waiting. */
   async allow(api: JetStreamApi, max: number): Promise<{ jobs: number; isReserved: boolean }> {
     const wanted = this.#toReserve(max);
     if (this.#reserved === 0) {
@@ -69,13 +69,13 @@ export class Admission {
       if (this.expectsJobs && (isScarce || wanted > max)) await this.#reserve(api, wanted, wanted > max);
       else await this.#count(api, 0);
     }
-    // On a slow link a new reservation may have expired already. `admit` then counts the messages anew.
+    // On a slow link a new reservation may have expired already. `grant` then counts the messages anew.
     const left = this.#own?.left ?? 0;
     return { jobs: Math.min(max, left || this.room.jobs), isReserved: left > 0 };
   }
 
   /** Returns how many of a claim's messages may start, and counts them. */
-  async admit(api: JetStreamApi, messages: number): Promise<number> {
+  async grant(api: JetStreamApi, messages: number): Promise<number> {
     const { throttle } = this.#queue;
     let jobs = messages;
     if (this.#own?.isForSeveral && this.expectsJobs && messages <= this.#reserved) {
@@ -85,7 +85,7 @@ export class Admission {
       await throttle.refresh(api);
       jobs = await this.#count(api, messages);
     }
-    if (jobs > 0) this.#admittedAt = this.#queue.now();
+    if (jobs > 0) this.#grantedAt = this.#queue.now();
     return jobs;
   }
 
@@ -98,10 +98,10 @@ export class Admission {
   }
 
   #toReserve(max: number): number {
-    if (this.#admittedAt !== undefined) {
-      const fitting = Math.floor(RESERVED_MS / 2 / (this.#queue.now() - this.#admittedAt));
+    if (this.#grantedAt !== undefined) {
+      const fitting = Math.floor(RESERVED_MS / 2 / (this.#queue.now() - this.#grantedAt));
       this.#claims = Math.max(1, Math.min(MAX_CLAIMS, 2 * this.#claims, fitting));
-      this.#admittedAt = undefined;
+      this.#grantedAt = undefined;
     }
     const { jobs = 0, perMs = 1 } = this.#queue.throttle.ledger.value?.rate ?? {};
     return Math.max(max, Math.min(max * this.#claims, Math.floor((jobs * MAX_SHARE_MS) / perMs)));

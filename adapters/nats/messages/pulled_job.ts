@@ -29,7 +29,7 @@ export interface PulledJob {
   /** True if its job may have a record with signals, although the message does not say so. */
   mayHaveSignals?: boolean;
   /** True once its job's record was looked for. */
-  isAdmitted?: boolean;
+  isTakenOver?: boolean;
   /** Set if it has expired, and so has used none of the rate. */
   isExpired?: true;
   /** From its record. A worker of 0.6.0 drops the header when it copies a job. */

@@ -84,14 +84,14 @@ export class Scan {
       let coverage: Coverage = "part";
       for (const count of [...NEWEST, Infinity]) {
         if (messages.length > 0 || coverage !== "part") break;
-        coverage = await this.#readInTurn(api, "", count);
+        coverage = await this.#readSerially(api, "", count);
         // The load below misses a job that has moved since it was seen.
         if (coverage === "exact" && search.seen.length > 0) coverage = "whole";
         messages = await known();
       }
       // A job that moves gets a new message at the end. That may be gone again before it can be loaded.
       for (let round = 0; messages.length === 0 && coverage === "whole" && round < MAX_ROUNDS; round += 1) {
-        coverage = await this.#readInTurn(api, "", Infinity);
+        coverage = await this.#readSerially(api, "", Infinity);
         messages = await accepted(search.seen.splice(0));
       }
       return { messages, isCertain: coverage !== "part" || messages.length > 0 };
@@ -100,7 +100,7 @@ export class Scan {
     }
   }
 
-  readonly #readInTurn = batched<number, Coverage>(async (api, _, counts) => {
+  readonly #readSerially = batched<number, Coverage>(async (api, _, counts) => {
     const reading = this.#reading.then(() => this.#read(api, Math.max(...counts)));
     this.#reading = reading.catch(() => {});
     const coverage = await reading;

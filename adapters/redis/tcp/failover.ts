@@ -65,7 +65,7 @@ export class FailoverTransport implements Transport {
   /** The nodes of the URL, then those that they have named. */
   #nodes: readonly Endpoint[];
   /** Selects the node to ask. It advances after each failure, because that node may know too little. */
-  #turn = 0;
+  #rotation = 0;
   /** The nodes that have refused a lookup since the last success. A refusal is final once all agree. */
   readonly #refusing = new Set<string>();
   #finding: Promise<void> | undefined;
@@ -132,14 +132,14 @@ export class FailoverTransport implements Transport {
       usableMs() > 0;
       pauseMs = Math.min(2 * pauseMs, PAUSE_MS.longest)
     ) {
-      const turn = this.#turn;
+      const rotation = this.#rotation;
       try {
         const mustFind = !this.#isClosed && !this.#primary?.transport.isConnected;
         if (mustFind && !(await endsWithin(usableMs(), this.#find(timeoutMs)))) break;
         if (this.#isClosed || this.#primary === undefined) throw closedError("redis", verb);
         return await attempt(this.#primary.transport, leftMs());
       } catch (error) {
-        if (turn === this.#turn) this.#turn += 1;
+        if (rotation === this.#rotation) this.#rotation += 1;
         if (!(error instanceof Unavailable && (error.unchanged || REPEATABLE.has(verb)))) throw error;
         failure = error;
       }
@@ -150,7 +150,7 @@ export class FailoverTransport implements Transport {
 
   /** Looks the primary up, unless that is happening already. */
   #find(timeoutMs: number): Promise<void> {
-    const node = this.#nodes[this.#turn % this.#nodes.length] as Endpoint;
+    const node = this.#nodes[this.#rotation % this.#nodes.length] as Endpoint;
     this.#finding ??= this.#finder
       .find(node, Math.ceil(timeoutMs * FIND_SHARE), (announcer) => void this.#check(timeoutMs, announcer))
       .then((found) => (this.#isClosed ? this.close() : this.#follow(found)))
@@ -185,9 +185,9 @@ export class FailoverTransport implements Transport {
     // An answer that is on its way may be older than the doubt.
     await this.#finding?.catch(() => {});
     if (this.#isClosed) return;
-    if (announcer) this.#turn = this.#nodes.findIndex(({ origin }) => origin === announcer.origin);
+    if (announcer) this.#rotation = this.#nodes.findIndex(({ origin }) => origin === announcer.origin);
     await this.#find(timeoutMs).catch(() => {
-      this.#turn += 1;
+      this.#rotation += 1;
       later(() => void this.#check(timeoutMs), CHECK_AGAIN_MS).unref();
     });
   }

@@ -14,7 +14,7 @@ export class TransactionQueue {
     return this.#waiting;
   }
 
-  /** Runs `act` without waiting for its turn, and again while the database is busy. */
+  /** Runs `act` without waiting for other transactions, and again while the database is busy. */
   onceFree<T>(act: () => T): Promise<T> {
     return onceFree(act, this.#patience);
   }

@@ -35,7 +35,7 @@ import type { WorkersPlan } from "../../platform/workers/limits.ts";
 import { type DefinitionSource, definitionOf } from "../../workers/definition.ts";
 import { type ReportWakeFailure, wakeFailures } from "../waking/wake_failures.ts";
 import { type WakeOption, Waker } from "../waking/waker.ts";
-import { type QueueCheck, withUnlistedCheck } from "../warnings/undeclared_queues.ts";
+import { type QueueCheck, withUndeclaredCheck } from "../warnings/undeclared_queues.ts";
 import { withApp, withOptions } from "./definition.ts";
 import { AppHeaders, type HeadersOption } from "./headers.ts";
 import { assertObjectsFit, OBJECT_FIELDS, type ObjectOptions, objectCounts } from "./objects.ts";
@@ -176,7 +176,7 @@ export function resolveSettings(
   given: GivenOptions,
   newContext: () => AsyncContext | undefined,
   waitUntil: FromHost["waitUntil"],
-  warnIfUnlisted: QueueCheck,
+  warnIfUndeclared: QueueCheck,
 ): Settings {
   const schema = options({
     ...v.entriesFromList(
@@ -244,7 +244,7 @@ export function resolveSettings(
   const source =
     queues === undefined
       ? worker
-      : withUnlistedCheck(resolveWorker({ queues, ...workerOptions }), warnIfUnlisted);
+      : withUndeclaredCheck(resolveWorker({ queues, ...workerOptions }), warnIfUndeclared);
   const [unhandled] = (source === undefined && schedules?.queues) || [];
   if (unhandled)
     throw new InvalidOptionError(`Queue ${unhandled} has a schedule, but no handler here. Add it to queues`);

@@ -8,7 +8,7 @@ import { InvalidOptionError } from "../../../src/errors.ts";
 import { definitionIn, listenerIn } from "../../../src/partitions/definition.ts";
 import { type DrainFunction, drainPartitions } from "../../../src/partitions/drains.ts";
 import type { PartitionList } from "../../../src/partitions/list.ts";
-import { type Admit, admission } from "../../../src/partitions/list_check.ts";
+import { type Verify, verifier } from "../../../src/partitions/list_check.ts";
 import { startWorkers } from "../../../src/partitions/workers.ts";
 import type { BudgetOptions, DrainReport } from "../../../src/worker/drain/drain.ts";
 import { consoleLog } from "../../platform/shared/console_log.ts";
@@ -19,8 +19,8 @@ import type { Partitions } from "../options/partitions.ts";
 
 export interface PartitionedHost<Own extends Host> extends Host {
   readonly list: PartitionList;
-  readonly admit: Admit;
-  /** The ordinary hosts by their partitions. They do not call `admit`. */
+  readonly verify: Verify;
+  /** The ordinary hosts by their partitions. They do not call `verify`. */
   readonly hosts: ReadonlyMap<string, Own>;
   /** Returns the host of one partition. */
   in(name: string): Host;
@@ -54,12 +54,12 @@ export function partitionedHost<Own extends Host>(
     pending.add(ended);
     return work;
   };
-  const check = admission(
+  const check = verifier(
     list,
     (name, work) => hostOf(name).withPorts(({ broker }) => work(broker)),
     (text, partition) => harmless(settings.log ?? consoleLog)("warn", text, { partition }),
   );
-  const admit: Admit = (name) => tracked(check(name));
+  const verify: Verify = (name) => tracked(check(name));
 
   /** Returns the ways to run the jobs of these partitions. */
   const runnerOf = (
@@ -71,11 +71,11 @@ export function partitionedHost<Own extends Host>(
       isBackground = false,
     ): Promise<DrainReport> => {
       const platform = base.platform();
-      const report = await drainPartitions(names, admit, (name, via) => run(hostOf(name), via), platform, {
+      const report = await drainPartitions(names, verify, (name, via) => run(hostOf(name), via), platform, {
         ...settings.budget,
         ...budget,
       });
-      // Only this report shows that a partition had no turn.
+      // Only this report shows that a partition was not drained.
       if (report.nextDueMs === 0) settings.waker?.drained(platform, undefined, report, { isBackground });
       return report;
     };
@@ -97,7 +97,7 @@ export function partitionedHost<Own extends Host>(
         closing ??= new AbortController();
         const starting = startWorkers(names, start, {
           definition,
-          admit,
+          verify,
           platform: base.platform(),
           log,
           signal: closing.signal,
@@ -111,7 +111,7 @@ export function partitionedHost<Own extends Host>(
   return {
     ...runnerOf(list.names),
     list,
-    admit,
+    verify,
     hosts,
     get env() {
       return base.env;
@@ -133,8 +133,8 @@ export function partitionedHost<Own extends Host>(
       return {
         ...host,
         ...runnerOf([name]),
-        produce: (work, onClose) => admit(name).then(() => host.produce(work, onClose)),
-        withPorts: (work) => admit(name).then(() => host.withPorts(work)),
+        produce: (work, onClose) => verify(name).then(() => host.produce(work, onClose)),
+        withPorts: (work) => verify(name).then(() => host.withPorts(work)),
       };
     },
   };

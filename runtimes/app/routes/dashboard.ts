@@ -66,7 +66,7 @@ export function dashboardRoute<Own extends Host>(
     const [scope, path] = splitPath(pathname.slice(base.length));
     // A stream has a token of its own.
     if (authorize !== undefined && path !== "/v1/stream") {
-      const access = token && (await hasBearer(request, token)) ? true : await admit(request, authorize);
+      const access = token && (await hasBearer(request, token)) ? true : await accessOf(request, authorize);
       if (typeof access === "object") return access;
       headers.set("authorization", `Bearer ${access === true ? tokens.token : tokens.readToken}`);
     }
@@ -95,9 +95,9 @@ function wholeApi<Own extends Host>(
   tokens: Tokens,
 ): RouteHandler {
   if (!("hosts" in host)) return apiOf(host, tokens);
-  const { list, admit, hosts } = host;
+  const { list, verify, hosts } = host;
   const apps = new Map([...hosts].map(([name, own]) => [name, apiOf(own, tokens)]));
-  return partitionsApp({ list, admit, appOf: (name) => apps.get(name) as RouteHandler });
+  return partitionsApp({ list, verify, appOf: (name) => apps.get(name) as RouteHandler });
 }
 
 function configuredTokens({ env }: Host, given: string | undefined): Tokens {
@@ -109,7 +109,7 @@ function configuredTokens({ env }: Host, given: string | undefined): Tokens {
 }
 
 /** Returns the caller's access, or the response that refuses it. */
-async function admit(
+async function accessOf(
   request: Request,
   authorize: NonNullable<DashboardOptions["authorize"]>,
 ): Promise<true | "read" | Response> {

@@ -9,21 +9,27 @@ import { consoleLog } from "../../platform/shared/console_log.ts";
 export type QueueCheck = (queue: { readonly name: string }) => void;
 
 /** Returns a function that checks each queue once. A queue without a handler is meant for another worker. */
-export function unlistedHandlerCheck(worker: () => WorkerDefinition): QueueCheck {
-  const check = unservedQueueCheck(worker);
+export function undeclaredHandlerCheck(worker: () => WorkerDefinition): QueueCheck {
+  const check = undeclaredQueueCheck(worker);
   return (queue) => {
     if ("callback" in queue) check(queue);
   };
 }
 
 /** Returns a worker whose handlers check the queues that they enqueue to. */
-export function withUnlistedCheck(worker: WorkerDefinition, warnIfUnlisted: QueueCheck): WorkerDefinition {
-  const queues = worker.queues.map((queue) => ({ ...queue, options: { ...queue.options, warnIfUnlisted } }));
+export function withUndeclaredCheck(
+  worker: WorkerDefinition,
+  warnIfUndeclared: QueueCheck,
+): WorkerDefinition {
+  const queues = worker.queues.map((queue) => ({
+    ...queue,
+    options: { ...queue.options, warnIfUndeclared },
+  }));
   return { ...worker, queues };
 }
 
 /** Returns a function that warns once of each queue that the worker does not serve. */
-export function unservedQueueCheck(worker: () => WorkerDefinition): QueueCheck {
+export function undeclaredQueueCheck(worker: () => WorkerDefinition): QueueCheck {
   const checked = new Set<string>();
   return (queue) => {
     if (checked.has(queue.name)) return;

@@ -20,7 +20,7 @@ import type { ObjectContext, ObjectId, ObjectInstance, ObjectNamespace } from ".
 import type { ObjectClass } from "../host.ts";
 import type { BaseJobs, JobsParts } from "../jobs.ts";
 import { objectPrefix, type Partitions, type Variables } from "../options/partitions.ts";
-import { unservedQueueCheck } from "../warnings/undeclared_queues.ts";
+import { undeclaredQueueCheck } from "../warnings/undeclared_queues.ts";
 import { appLog } from "./app_log.ts";
 import { drainingObject } from "./drains/object.ts";
 import { withSchedulesWhileUsed } from "./former_broker.ts";
@@ -88,7 +88,7 @@ type Receiver = new (ctx: ObjectContext, env: never) => QueueObjectStub & Follow
 
 /** Makes the object warn when it receives jobs that it has no handler for. */
 function warningObject(base: ObjectClass, worker: () => WorkerDefinition): ObjectClass {
-  const check = unservedQueueCheck(worker);
+  const check = undeclaredQueueCheck(worker);
   return class extends (base as Receiver) {
     override eddy(call: ObjectCall): Promise<ObjectAnswer> {
       if (call.verb === "enqueue" && !isScratchName(call.queue)) check({ name: call.queue });

@@ -6,7 +6,7 @@
 
 import type { Broker } from "../../../src/broker.ts";
 import type { PartitionList } from "../../../src/partitions/list.ts";
-import { type Admit, admission } from "../../../src/partitions/list_check.ts";
+import { type Verify, verifier } from "../../../src/partitions/list_check.ts";
 import { objectPrefix, type Partitions, variablesIn } from "../../app/options/partitions.ts";
 import { connectBroker } from "../../brokers/open.ts";
 import { type BrokerSpec, chooseBroker, UnusableBroker } from "../../brokers/spec.ts";
@@ -23,8 +23,8 @@ interface ChosenPartitions extends Partitions {
 export interface OpenPartitions {
   readonly list: PartitionList;
   readonly names: readonly string[];
-  readonly admit: Admit;
-  /** Returns the same broker each time. It is not checked: call `admit` before using it. */
+  readonly verify: Verify;
+  /** Returns the same broker each time. It is not checked: call `verify` before using it. */
   open(name: string): Promise<{ readonly broker: Broker; readonly spec: BrokerSpec }>;
 }
 
@@ -62,13 +62,13 @@ export async function withPartitions<T>(
     opened.set(name, opening);
     return opening;
   };
-  const admit = admission(
+  const verify = verifier(
     list,
     async (name, work) => await work((await open(name)).broker),
     (text, name) => context.io.err(`Partition ${name}: ${text}`),
   );
   try {
-    return await use({ list, names, admit, open });
+    return await use({ list, names, verify, open });
   } finally {
     await Promise.allSettled([...opened.values()].map(async (one) => (await one).broker.close()));
   }

@@ -27,7 +27,7 @@ export interface DrainOutcome {
 /** Drains within one budget. */
 export async function drainOpened(
   { io }: Context,
-  { list, names, admit, open }: OpenPartitions,
+  { list, names, verify, open }: OpenPartitions,
   definition: WorkerDefinition,
   deps: Omit<DrainDeps, "broker">,
   events: EventLog,
@@ -48,7 +48,7 @@ export async function drainOpened(
   };
   const report = await drainPartitions(
     names,
-    (name) => admit(name).catch((error) => fail(name, error)),
+    (name) => verify(name).catch((error) => fail(name, error)),
     (name, drain) => run(name, drain).catch((error) => fail(name, error)),
     deps.platform,
     deps.budget,

@@ -31,8 +31,8 @@ export interface StartedWorkers {
 
 /** @param appOf creates the app of one partition. Undefined without HTTP. */
 export async function startInPartitions(
-  { list, names, admit, open }: OpenPartitions,
-  deps: Omit<WorkersDeps, "admit">,
+  { list, names, verify, open }: OpenPartitions,
+  deps: Omit<WorkersDeps, "verify">,
   events: EventLog,
   appOf: AppOf | undefined,
 ): Promise<StartedWorkers> {
@@ -60,7 +60,7 @@ export async function startInPartitions(
       apps.delete(name);
       return worker;
     },
-    { ...deps, admit },
+    { ...deps, verify },
   );
   if (appOf === undefined) return { running };
   const answer = async (name: string, request: Request): Promise<Response> => {
@@ -71,6 +71,6 @@ export async function startInPartitions(
   };
   return {
     running,
-    app: async () => partitionsApp({ list, admit, appOf: (name) => (request) => answer(name, request) }),
+    app: async () => partitionsApp({ list, verify, appOf: (name) => (request) => answer(name, request) }),
   };
 }

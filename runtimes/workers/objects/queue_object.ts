@@ -37,7 +37,7 @@ import { workersPlatform } from "../../platform/workers.ts";
 import { type DefinitionSource, definitionOf } from "../definition.ts";
 import type { ObjectContext, ObjectId, ObjectInstance } from "../types.ts";
 import { ObjectDrains } from "./queue/drain_timing.ts";
-import { DrainingBroker, turn } from "./queue/draining_broker.ts";
+import { DrainingBroker, tick } from "./queue/draining_broker.ts";
 import { DueRecords } from "./queue/due_records.ts";
 import { findObject } from "./queue/other_objects.ts";
 import { OutboxRelay, SEND_TIMEOUT_MS } from "./queue/outbox_relay.ts";
@@ -53,7 +53,7 @@ import {
 import { DurableObjectBroker } from "./queue/remote_broker.ts";
 import { ObjectSockets, type SocketContext } from "./queue/sockets.ts";
 import { ObjectQueues, OWN_LEASE } from "./queue/stored_queues.ts";
-import { UnservedWork } from "./queue/undeclared_queues.ts";
+import { UndeclaredQueues } from "./queue/undeclared_queues.ts";
 import { ObjectAlarm } from "./shared/alarm.ts";
 import { ObjectEvents } from "./shared/events.ts";
 import { objectPlatform } from "./shared/platform.ts";
@@ -221,12 +221,12 @@ function makeDrains<Env>(
       const { hasJoined } = queues.connection;
       await ctx.storage.sync();
       // The answer to an enqueue leaves before its job can block or crash the object.
-      if (hasJoined) await turn();
+      if (hasJoined) await tick();
     },
     () => drains.touched(),
   );
   const served = new Set(definition.queues.map((one) => one.handler.queue.name));
-  const unserved = new UnservedWork(ctx.storage, harmless(log));
+  const undeclared = new UndeclaredQueues(ctx.storage, harmless(log));
   const once = new SchedulesOnce();
   const dueRecords = new DueRecords();
   const drains: ObjectDrains = new ObjectDrains({
@@ -242,7 +242,7 @@ function makeDrains<Env>(
       for (const [queue, ms] of due) {
         if (served.has(queue)) continue;
         if (isScratchName(queue)) due.delete(queue);
-        else due.set(queue, unserved.pollMs(queue, ms, now, isWoken));
+        else due.set(queue, undeclared.pollMs(queue, ms, now, isWoken));
       }
       return due;
     },

@@ -69,7 +69,7 @@ interface Selection {
   readonly isSelected: (index: number) => boolean;
   readonly withRuns?: boolean;
   /** By default, the list has only queues that the other routes accept. Callers loop over it. */
-  readonly withOthers?: boolean | undefined;
+  readonly withUndeclared?: boolean | undefined;
 }
 
 type Reading = QueueReading & Pick<QueueReport, "queue" | "runs" | "error">;
@@ -77,17 +77,17 @@ type Reading = QueueReading & Pick<QueueReport, "queue" | "runs" | "error">;
 type Complete = (queue: string, reading: QueueReading) => Promise<Reading>;
 
 /**
- * Returns the sizes and counters of the worker's queues, and the sizes of the broker's others.
+ * Returns the sizes and counters of the worker's queues, and the sizes of the undeclared ones.
  *
  * @throws {BrokerError} if the broker is down.
  */
 export async function reportQueues(
   { registry, platform, worker, history }: QueueRouteOptions,
-  { isSelected, withRuns = true, withOthers = registry.servesOthers }: Selection,
+  { isSelected, withRuns = true, withUndeclared = registry.servesUndeclared }: Selection,
 ): Promise<QueueReports> {
   const stats = new Map(worker?.stats().map((one) => [one.queue, one]));
   const { names, showsHistory } = registry;
-  const isServed = (queue: string): boolean => registry.servesOthers || names.includes(queue);
+  const isServed = (queue: string): boolean => registry.servesUndeclared || names.includes(queue);
   const complete: Complete = async (queue, reading) => {
     const isSuspected = suspicionsOf(showsHistory ? reading : { sizes: null }, stats.get(queue));
     // Opening a queue may take a request.
@@ -98,11 +98,11 @@ export async function reportQueues(
   const selected = names.filter((_, index) => isSelected(index));
   const own = await readOwn(registry, selected, complete);
   // The search gets the requests that the worker's queues leave.
-  const others: Others =
-    withOthers && own.length === selected.length
-      ? await readOthers(registry, (index) => isSelected(names.length + index), complete)
+  const undeclared: Undeclared =
+    withUndeclared && own.length === selected.length
+      ? await readAllUndeclared(registry, (index) => isSelected(names.length + index), complete)
       : { readings: [], hasMore: own.length < selected.length };
-  const readings = [...own, ...others.readings];
+  const readings = [...own, ...undeclared.readings];
   const conditions = await diagnoseQueues(registry.app, new Map(readings.map((one) => [one.queue, one])));
 
   const queues: QueueReport[] = [];
@@ -132,10 +132,10 @@ export async function reportQueues(
     stored,
     judged,
     omitted: selected.length - own.length,
-    next: others.hasMore ? readings.length : undefined,
-    searched: others.readings.length,
+    next: undeclared.hasMore ? readings.length : undefined,
+    searched: undeclared.readings.length,
     searchError:
-      others.hasMore && readings.length === 0 ? "The invocation has no request left" : others.error,
+      undeclared.hasMore && readings.length === 0 ? "The invocation has no request left" : undeclared.error,
   };
 }
 
@@ -159,23 +159,23 @@ function readOwn(registry: QueueRegistry, names: readonly string[], complete: Co
   });
 }
 
-interface Others {
+interface Undeclared {
   readonly readings: readonly Reading[];
   /** True if the invocation's requests ran out. */
   readonly hasMore: boolean;
   readonly error?: string | undefined;
 }
 
-async function readOthers(
+async function readAllUndeclared(
   registry: QueueRegistry,
   isSelected: Selection["isSelected"],
   complete: Complete,
-): Promise<Others> {
+): Promise<Undeclared> {
   try {
-    const search = await registry.others();
+    const search = await registry.undeclared();
     const names = search.names.filter((_, index) => isSelected(index));
     let { error } = search;
-    const read = async (queue: string) => complete(queue, await registry.readOther(queue, search));
+    const read = async (queue: string) => complete(queue, await registry.readUndeclared(queue, search));
     const readings = await readWithinLimit(registry.app.platform, names, read, async (queue, thrown) => {
       if (!(thrown instanceof QueueAbsentError)) error ??= `${queue}: ${shownReason(thrown)}`;
       return { queue, sizes: null };

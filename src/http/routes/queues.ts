@@ -94,7 +94,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     const { queues, stored, next, searched, searchError } = await reportQueues(routeOptions, {
       isSelected: (index) => index >= cursor,
       withRuns: runs === "true",
-      withOthers: undeclared && undeclared === "true",
+      withUndeclared: undeclared && undeclared === "true",
     });
     const history = minutes && reportHistory(stored, minutes);
     return c.json({

@@ -145,7 +145,7 @@ export interface EnqueueTarget {
   /** The headers that the enqueuing job passes on. */
   readonly inherited?: JobHeaders | undefined;
   /** @internal Called with the queue of the new jobs. */
-  readonly warnIfUnlisted?: ((queue: TargetQueue) => void) | undefined;
+  readonly warnIfUndeclared?: ((queue: TargetQueue) => void) | undefined;
 }
 
 type TargetBroker = EnqueueTarget["broker"];
@@ -196,7 +196,7 @@ export function toNewJobs(
 ): NewJob[] {
   const { broker, platform, inherited } = target;
   assertQueue(queue);
-  target.warnIfUnlisted?.(queue);
+  target.warnIfUndeclared?.(queue);
   const { name } = queue;
   if (!takesName(broker, name))
     throw notSupported(broker, `"." or ":" in the name of queue ${name}`, "Rename the queue");

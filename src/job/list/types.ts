@@ -136,15 +136,15 @@ export function hasEnded(state: Status): boolean {
 /** The states of the runs that have a `step` or an `error`. */
 export const FAILING = ["blocked", "retrying", "failed"] as const;
 
-/** Returns a call's name without the number of its turn in a loop. */
-export function withoutTurn(step: string): string {
+/** Returns a call's name without its index in a loop. */
+export function withoutIndex(step: string): string {
   return step.replace(/ #\d+$/, "");
 }
 
 /** Groups the runs that have an error. The largest group comes first. */
 export function groupFailures(runs: readonly ListedRun[]): FailureGroup[] {
   const failures = runs.flatMap(({ queue, state, step, error }) =>
-    error === undefined ? [] : { queue, state, step: step && withoutTurn(step), error },
+    error === undefined ? [] : { queue, state, step: step && withoutIndex(step), error },
   );
   return groupByError(failures, ({ queue, state, step }) => [queue, state, step]).map(
     ({ error, members }) => ({

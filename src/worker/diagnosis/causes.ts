@@ -85,8 +85,8 @@ export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undef
   if (facts.full) return { cause: "full", ...facts.full };
   const lateMs = sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt);
   if (lateMs < LATE_MS && undrainedMs === undefined) return undefined;
-  const isUnserved = lastAt === undefined ? sizes.held === 0 && !sizes.paused : undrainedMs !== undefined;
-  if (!hasHandler && !isUnserved) return undefined;
+  const isNeglected = lastAt === undefined ? sizes.held === 0 && !sizes.paused : undrainedMs !== undefined;
+  if (!hasHandler && !isNeglected) return undefined;
   const work = sizes.ready === 0 ? "A schedule is due" : `${counted(sizes.ready, "job")} ready`;
   const delay =
     undrainedMs === undefined ? `${timeSpan(lateMs)} behind` : `not drained for ${timeSpan(undrainedMs)}`;

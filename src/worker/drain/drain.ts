@@ -23,7 +23,7 @@ import { OpeningRetries } from "./opening_retries.ts";
 import { type DrainDeps, type HostOptions, resolveDrainOptions } from "./options.ts";
 import { recordEnd, recordFailure } from "./record_end.ts";
 import { buildReport, type DrainReport } from "./report.ts";
-import { REQUESTS_PER_QUEUE, Turns } from "./rotation.ts";
+import { REQUESTS_PER_QUEUE, Rotation } from "./rotation.ts";
 
 export type { DrainEnd } from "../../job/running/job_budget.ts";
 export type { BudgetOptions, DrainDeps, HostOptions } from "./options.ts";
@@ -145,9 +145,9 @@ async function openAndDrain(
     throw error;
   };
   const isCrowdedOut = budget.requests.limit < Math.min(limits.maxRequests, REQUESTS_PER_QUEUE);
-  const turns = new Turns(loopDeps, loop, isCrowdedOut ? [] : idle.wanted);
+  const rotation = new Rotation(loopDeps, loop, isCrowdedOut ? [] : idle.wanted);
   try {
-    const moreRequests = await turns.openFirst(limits.maxJobs, spent.requests);
+    const moreRequests = await rotation.openFirst(limits.maxJobs, spent.requests);
     budget.opened(moreRequests - opening.requests);
   } catch (error) {
     return await failWith(error);
@@ -169,13 +169,13 @@ async function openAndDrain(
       }),
     other: {
       get isDone() {
-        return !turns.isOpening && !turns.hasRoom && idle.isSettled;
+        return !rotation.isOpening && !rotation.hasRoom && idle.isSettled;
       },
       get dueAt() {
-        return turns.hasRoom ? AT_ONCE : idle.pollAt;
+        return rotation.hasRoom ? AT_ONCE : idle.pollAt;
       },
       advance() {
-        if (turns.hasRoom) void turns.openNext();
+        if (rotation.hasRoom) void rotation.openNext();
         if (idle.pollAt <= platform.now()) void idle.poll();
       },
       staysUntil() {
@@ -195,8 +195,8 @@ async function openAndDrain(
   const memos = keepMemos(queues, budget, loop.state.queues);
   if (log) loop.state.runDetached(() => warnings.report(log, isCrowdedOut));
   if (drain.failure !== undefined) return await failWith(drain.failure);
-  await turns.passOn();
-  if (turns.failure !== undefined) return await failWith(turns.failure);
+  await rotation.passOn();
+  if (rotation.failure !== undefined) return await failWith(rotation.failure);
   // An error matters more than the sizes and the history, which could use the last requests.
   if (events.errors?.lacksRequests) await events.errors.flush(budget.time.leftMs);
   const unopened = loop.state.queues.length + idle.count < queues.length ? "requests" : undefined;

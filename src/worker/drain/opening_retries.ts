@@ -27,7 +27,7 @@ export class OpeningRetries {
   /** The requests that the retries have taken. */
   requests = 0;
   readonly #deps: OpeningDeps;
-  readonly #turns = new OneAtATime();
+  readonly #lock = new OneAtATime();
   #isClosed = false;
   #endPause: (() => void) | undefined;
 
@@ -40,7 +40,7 @@ export class OpeningRetries {
     try {
       return await open().catch((error: unknown) => {
         if (!this.#mayPass(error)) throw error;
-        return this.#turns.run(() => this.#repeat(open, error));
+        return this.#lock.run(() => this.#repeat(open, error));
       });
     } catch (error) {
       if (!isAccountLimit(error)) this.close();

@@ -24,14 +24,14 @@ const SCHEDULE_REQUESTS = 4;
 /** The most queues that a memo names. */
 const MAX_NOTED = 10;
 
-type TurnsDeps = WorkerLoopDeps &
+type RotationDeps = WorkerLoopDeps &
   Required<Pick<WorkerLoopDeps, "retryOpening">> & { readonly budget: BudgetView };
 
-export class Turns {
-  readonly #deps: TurnsDeps;
+export class Rotation {
+  readonly #deps: RotationDeps;
   readonly #loop: WorkerLoop;
   readonly #unopened: WorkerQueue[];
-  /** The queue whose memo has the turn. */
+  /** The queue whose memo has the rotation. */
   #keeper: BrokerQueue | undefined;
   isOpening = false;
   /** The queues that could not be opened. The others go on, and a lasting drain tries these again. */
@@ -41,15 +41,15 @@ export class Turns {
   >();
 
   /** @param unopened The queues to open. They are removed from this list, and the caller may add more. */
-  constructor(deps: TurnsDeps, loop: WorkerLoop, unopened: WorkerQueue[]) {
+  constructor(deps: RotationDeps, loop: WorkerLoop, unopened: WorkerQueue[]) {
     this.#unopened = unopened;
     this.#deps = deps;
     this.#loop = loop;
   }
 
   /**
-   * Opens all queues or, if the budget is too small for that, those whose turn it is. Returns how many more
-   * requests that can take in another turn.
+   * Opens all queues or, if the budget is too small for that, the next in the rotation. Returns how many more
+   * requests that can take in another drain.
    *
    * @param spent the requests that were used before this drain.
    */
@@ -65,21 +65,21 @@ export class Turns {
       await this.#open(this.#unopened.splice(0));
       return 0;
     }
-    let turn: number[] | undefined;
+    let rotation: number[] | undefined;
     if (budget.hasMemo) {
       this.#keeper = await this.#deps
         .retryOpening(() => openQueue(this.#deps, queues[0] as WorkerQueue))
         .catch((error) => (isAccountLimit(error) ? undefined : Promise.reject(error)));
-      if (this.#keeper) turn = rotationIn(this.#keeper.memo) ?? [0];
+      if (this.#keeper) rotation = rotationIn(this.#keeper.memo) ?? [0];
       budget.requests.putAside(broker.requests > 0 ? 1 : 0);
     }
-    turn ??= [Math.floor(platform.random() * queues.length)];
-    const noted = turn.map((index) => queues[index % queues.length]);
+    rotation ??= [Math.floor(platform.random() * queues.length)];
+    const noted = rotation.map((index) => queues[index % queues.length]);
     const order = [...noted, ...queues.slice(queues.indexOf(noted.at(-1) as WorkerQueue)), ...queues];
     this.#unopened.sort((a, b) => order.indexOf(a) - order.indexOf(b));
     const first = this.#unopened.splice(0, count);
     await this.#open(first);
-    // In other turns the keeper is opened besides these queues. A budget has to be enough for every turn.
+    // In other drains the keeper is opened besides these queues. A budget has to be enough for every drain.
     return first.includes(queues[0] as WorkerQueue) ? budget.requests.setAside : 0;
   }
 
@@ -159,7 +159,7 @@ export class Turns {
     if (keeper?.exchange === undefined || isAllEmpty || !budget.requests.has(budget.isRemote ? 1 : 0)) return;
     const state = opened.find(({ name }) => name === keeper.name);
     const memo = (state && budget.nextMemo(state)) ?? keeper.memo ?? "";
-    const remember = withRotation(memo, this.#nextTurn());
+    const remember = withRotation(memo, this.#nextRotation());
     const { requestTimeoutMs } = (queues[0] as WorkerQueue).options.settings;
     const withinMs = Math.min(requestTimeoutMs, budget.time.leftMs);
     if (withinMs <= 0) return;
@@ -177,10 +177,10 @@ export class Turns {
   }
 
   /**
-   * Returns the indexes of the queues that missed their turn, then of those that were not opened. No queue
+   * Returns the indexes of the queues that were not served, then of those that were not opened. No queue
    * goes first twice in a row.
    */
-  #nextTurn(): number[] {
+  #nextRotation(): number[] {
     const names = this.#deps.queues.map(({ handler }) => handler.queue.name);
     const [first, ...others] = this.#loop.state.queues;
     const missed = others.filter((queue) => !this.#wasServed(queue));

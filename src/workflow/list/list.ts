@@ -21,7 +21,7 @@ import {
   readRunEntry,
   timeOf,
 } from "../../job/list/entries.ts";
-import { FAILING, type ListedRun, type RunFilter, type RunPage, withoutTurn } from "../../job/list/types.ts";
+import { FAILING, type ListedRun, type RunFilter, type RunPage, withoutIndex } from "../../job/list/types.ts";
 import { isRun, readSaved } from "../../job/saved.ts";
 import { STATUSES, statusOf } from "../../job/status.ts";
 import { offers, supports } from "../../port/capabilities.ts";
@@ -143,7 +143,7 @@ export function matches(entry: RunEntry, filter: RunFilter, now: number): boolea
     (state === undefined || state === entry.state) &&
     (tag === undefined || entry.tags.includes(tag)) &&
     (key === undefined || key === entry.key) &&
-    (step === undefined || step === entry.step || step === withoutTurn(entry.step ?? "")) &&
+    (step === undefined || step === entry.step || step === withoutIndex(entry.step ?? "")) &&
     (notUndone === undefined || entry.notUndone !== undefined) &&
     (error === undefined || isInGroup(entry.error ?? "", error))
   );

@@ -6,7 +6,7 @@ import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { type Broker, BrokerError, defineWorker, Producer, queue } from "../../../src/mod.ts";
 import { type DrainFunction, drainPartitions } from "../../../src/partitions/drains.ts";
 import { PartitionList } from "../../../src/partitions/list.ts";
-import { admission } from "../../../src/partitions/list_check.ts";
+import { verifier } from "../../../src/partitions/list_check.ts";
 import type { BudgetOptions } from "../../../src/worker/drain/drain.ts";
 
 const mails = queue<number>("mails");
@@ -40,7 +40,7 @@ async function drainBeside(
     }),
   );
   const newProcess = () =>
-    admission(
+    verifier(
       list,
       (name, work) => work(brokers.get(name)!),
       () => {},
@@ -116,12 +116,12 @@ test.each([1, 40, 150])(
     const platform = new SimulatedPlatform();
     const broker = new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
     const budget = { maxMs: 1_000, maxJobs: 10 };
-    const admit = () => platform.sleep(200).then(() => 0);
+    const verify = () => platform.sleep(200).then(() => 0);
     const run = async (_: string, drain: DrainFunction) => {
       await drain(defineWorker({ queues: [mails.handle(() => {})] }), { broker, platform, budget }, {});
       await platform.sleep(1_000 - ms - platform.now());
     };
-    const report = await platform.run(drainPartitions(["a", "b"], admit, run, platform, budget));
+    const report = await platform.run(drainPartitions(["a", "b"], verify, run, platform, budget));
     expect(report).toMatchObject({ stopped: "time", nextDueMs: 0 });
   },
 );

@@ -90,7 +90,7 @@ local function turn_of_retry(record, delay, keeps_turn)
     return delay > 0 and signed(record, '>') or record
   end
   line.turn = line.turn - 1
-  return delay > 0 and record or admit(state, record)
+  return delay > 0 and record or ask_turn(state, record)
 end
 
 local function retry(record, delay, is_free, keeps_turn)

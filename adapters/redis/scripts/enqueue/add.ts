@@ -187,7 +187,7 @@ local function add(q, jobs, window, may_jump)
       if delay ~= '0' then
         add_pair(later, whole(now() + tonumber(delay)), record)
         track(q, record)
-      elseif keyed == '' or admit(q, record) then
+      elseif keyed == '' or ask_turn(q, record) then
         table.insert(lists[tonumber(string.sub(jobs[i + 1], 5, 5)) + 1], record)
         track(q, record, true)
       end

@@ -7,14 +7,14 @@ const BINARY_WEIGHT = 8;
 export const ARRIVALS = lua`
 -- Adds jobs that are due to the end of their levels, or to the lines of their keys.
 local function append(records)
-  local admitted = {}
+  local accepted = {}
   if state.keys then load(state, keys_of(records)) end
   for _, record in ipairs(records) do
     if contains(record, '\r') then record = with_waits(record, {names = ''}) end
-    if state.keys then record = admit(state, record) end
-    if record then admitted[#admitted + 1] = record end
+    if state.keys then record = ask_turn(state, record) end
+    if record then accepted[#accepted + 1] = record end
   end
-  to_end(state, admitted)
+  to_end(state, accepted)
 end
 
 -- Makes delayed jobs due. Other records may take their place.

@@ -104,7 +104,7 @@ local function call_next(q)
 end
 
 -- Returns a job that is due if it may be ready. Otherwise the job joins the line of its key.
-local function admit(q, record)
+local function ask_turn(q, record)
   local _, key, in_turn = marks(record)
   if not key then return record end
   if in_turn then return signed(record, '=') end

@@ -10,14 +10,14 @@ import { captureContext } from "../../../../src/util/capture_context.ts";
 /** Shorter timers are pauses, and fire at once. Longer ones are deadlines, and never fire. */
 const MAX_PAUSE_MS = 50;
 /** After so many replies and pauses, nothing more happens. A loop of microtasks would hang the start-up. */
-const MAX_TURNS = 200;
+const MAX_TICKS = 200;
 
 /** Opens a broker whose server gives fixed replies, and has one job for each that was enqueued. */
 export type OpenRehearsed = (stage: Stage, platform: Platform) => Broker | Promise<Broker>;
 
 export class Stage {
   #now = 0;
-  #turns = 0;
+  #ticks = 0;
   #ids = 0;
 
   readonly now = (): number => this.#now;
@@ -36,9 +36,9 @@ export class Stage {
     return () => (isSet = false);
   };
 
-  /** Calls `fn` in a microtask, unless the rehearsal has taken too many turns. */
+  /** Calls `fn` in a microtask, unless the rehearsal has taken too many ticks. */
   soon(fn: () => void): void {
-    if (this.#turns++ >= MAX_TURNS) return;
+    if (this.#ticks++ >= MAX_TICKS) return;
     Promise.resolve()
       .then(fn)
       .catch(() => {});

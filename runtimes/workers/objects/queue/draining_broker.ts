@@ -1,7 +1,7 @@
 /**
  * The broker of an object that drains its own queue. It adds two things to SQLite in an object.
  *
- * Before each claim it gives the event loop a turn. SQL is synchronous, and handlers may be, too. Otherwise
+ * Before each claim it gives the event loop a tick. SQL is synchronous, and handlers may be, too. Otherwise
  * no enqueue would be served and no timer would fire until the queue is empty.
  *
  * After each claim it waits until the claim is on disk. Otherwise a job that crashes the object at once would
@@ -15,7 +15,7 @@ import { OBJECT_BROKER } from "../../../../adapters/sqlite/connection/durable_ob
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../../../src/broker.ts";
 
 /** Resolves in the next tick of the event loop. The timer counts as I/O, so the clock moves. */
-export function turn(): Promise<void> {
+export function tick(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
 }
 
@@ -45,13 +45,13 @@ export class DrainingBroker implements Broker {
   queue(name: string, settings: QueueSettings): BrokerQueue {
     return wrapQueue(this.#broker.queue(name, settings), (queue) => ({
       claim: async (request) => {
-        await turn();
+        await tick();
         const reply = await queue.claim(request);
         if (reply.deliveries.length > 0) await this.#confirm();
         return reply;
       },
       exchange: async (request) => {
-        await turn();
+        await tick();
         const reply = await queue.exchange(request);
         if (request.settle.length > 0 || reply.claimed?.deliveries.length) await this.#confirm();
         return reply;

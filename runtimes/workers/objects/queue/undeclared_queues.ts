@@ -15,7 +15,7 @@ const PAUSE_MS = { least: 30_000, most: 300_000 } as const;
 const FORGET_MS = 86_400_000;
 
 /** All times are Unix milliseconds. */
-export class UnservedWork {
+export class UndeclaredQueues {
   readonly #sql: AlarmStorage["sql"];
   readonly #log: LogSink;
 

@@ -26,10 +26,10 @@ export class Races {
   }
 
   /** Call for each step. Returns the keys of the steps that it overtakes. */
-  called(key: string, isInTurn: boolean): string[] {
+  called(key: string, isInRound: boolean): string[] {
     this.#called.add(key);
     for (const [release, by] of this.#held) if (by === key) release();
-    if (isInTurn) return [];
+    if (isInRound) return [];
     const behind = [...this.#leading];
     this.#leading.clear();
     for (const [one, at] of behind)

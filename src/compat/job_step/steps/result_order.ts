@@ -1,14 +1,14 @@
 /**
  * Hands the results of steps to a handler one at a time, in the order in which they were saved.
  *
- * After each result the handler gets a turn, in which it runs until it waits again. So parallel branches call
+ * After each result the handler gets a round, in which it runs until it waits again. So parallel branches call
  * their next steps in the same order in every attempt, and the same step wins a race.
  *
  * @module
  */
 import type { CancelTimer, Platform } from "../../../platform.ts";
 
-/** A turn ends after this many microtasks without a call. A timer would cost a millisecond per step. */
+/** A round ends after this many microtasks without a call. A timer would cost a millisecond per step. */
 const QUIET_TICKS = 50;
 /** How long results wait for an earlier step that the handler may no longer call, in milliseconds. */
 const PATIENCE_MS = 1_000;
@@ -22,10 +22,10 @@ export class ResultOrder {
   #ticksLeft = 0;
   readonly #holds: Promise<unknown>[] = [];
   readonly #counts = new Map<string, PromiseWithResolvers<number> & { count: number }>();
-  #isInTurn = false;
+  #isInRound = false;
   #cancelTimer: CancelTimer | undefined;
   #isPatient = true;
-  /** Called when a turn has ended, and no result can be handed over. */
+  /** Called when a round has ended, and no result can be handed over. */
   onQuiet: (() => void) | undefined;
 
   /** @param saved the keys of the steps that earlier attempts have saved, in order. */
@@ -35,19 +35,19 @@ export class ResultOrder {
   }
 
   /** False if the handler has waited for something other than a step since its last call or result. */
-  get isInTurn(): boolean {
-    return this.#isInTurn;
+  get isInRound(): boolean {
+    return this.#isInRound;
   }
 
-  /** Starts a turn or prolongs it, at least until a promise that never rejects has resolved. */
-  prolongTurn(until?: Promise<unknown>): void {
+  /** Starts a round or prolongs it, at least until a promise that never rejects has resolved. */
+  prolongRound(until?: Promise<unknown>): void {
     if (until !== undefined) this.#holds.push(until);
     this.#ticksLeft = QUIET_TICKS;
-    if (!this.#isInTurn) void this.#takeTurns();
+    if (!this.#isInRound) void this.#runRounds();
   }
 
-  /** Counts a call. Resolves at the end of the turn, with the number of its calls that had this name. */
-  countInTurn(name: string): Promise<number> {
+  /** Counts a call. Resolves at the end of the round, with the number of its calls that had this name. */
+  countInRound(name: string): Promise<number> {
     const calls = this.#counts.get(name) ?? { count: 0, ...Promise.withResolvers<number>() };
     calls.count += 1;
     this.#counts.set(name, calls);
@@ -55,7 +55,7 @@ export class ResultOrder {
   }
 
   /** Resolves when the code has reacted to the last result. */
-  async endOfTurn(): Promise<void> {
+  async endOfRound(): Promise<void> {
     for (let tick = 0; tick < QUIET_TICKS; tick += 1) await undefined;
   }
 
@@ -65,27 +65,27 @@ export class ResultOrder {
   }
 
   /** Resolves when the step's result may be handed over. */
-  turnOf(key: string): Promise<void> {
-    const turn = Promise.withResolvers<void>();
-    this.#ready.set(key, turn);
-    if (!this.#isInTurn) void this.#takeTurns();
-    return turn.promise;
+  roundOf(key: string): Promise<void> {
+    const round = Promise.withResolvers<void>();
+    this.#ready.set(key, round);
+    if (!this.#isInRound) void this.#runRounds();
+    return round.promise;
   }
 
   /** Stops waiting for steps that were not called. */
   stopWaiting(): void {
     this.#isPatient = false;
-    if (!this.#isInTurn) void this.#takeTurns();
+    if (!this.#isInRound) void this.#runRounds();
   }
 
-  async #takeTurns(): Promise<void> {
-    this.#isInTurn = true;
+  async #runRounds(): Promise<void> {
+    this.#isInRound = true;
     do {
       for (; this.#ticksLeft > 0; this.#ticksLeft -= 1) await this.#holds.pop();
       for (const { count, resolve } of this.#counts.values()) resolve(count);
       this.#counts.clear();
     } while (this.#handOver());
-    this.#isInTurn = false;
+    this.#isInRound = false;
     if (this.#ready.size > 0)
       this.#cancelTimer ??= this.#platform.setTimer(PATIENCE_MS, () => this.stopWaiting());
     this.onQuiet?.();

@@ -122,8 +122,8 @@ export class Steps {
     this.#onClosed = closed;
   }
 
-  prolongTurn(): void {
-    this.#handler.order.prolongTurn();
+  prolongRound(): void {
+    this.#handler.order.prolongRound();
   }
 
   /** Call when the job begins to wait. The handler has outlived its failed steps, so they count as caught. */
@@ -158,7 +158,7 @@ export class Steps {
     const { work, log } = this.#deps;
     const path = scope.pathOf(name);
     if (work.wasUnordered(path)) throw this.fail(new PermanentError(ambiguous(name)));
-    if (scope.pending.get(name) && !scope.order.isInTurn && work.addUnordered(path))
+    if (scope.pending.get(name) && !scope.order.isInRound && work.addUnordered(path))
       log.warn(ambiguous(name));
   }
 
@@ -170,9 +170,9 @@ export class Steps {
     call.onKey?.(key);
     if (scope === this.#handler) followUps.called(key);
     // Some of them may have ended, and wait for the broker.
-    for (const one of scope.races.called(key, scope.order.isInTurn))
+    for (const one of scope.races.called(key, scope.order.isInRound))
       if (work.records.has(one)) work.amendStep(one, { overtaken: scope.races.overtaken.get(one) });
-    scope.order.prolongTurn();
+    scope.order.prolongRound();
     if (scope.isShifted(name, key)) throw this.fail(new PermanentError(ambiguous(name)));
     const site = siteOf(name, run);
     this.#calledKeys.add(key);
@@ -181,7 +181,7 @@ export class Steps {
     if (key === scope.pathOf(name) && work.hasResult(name) && !work.records.has(name))
       return { value: decodeResult(work.resultOf(name)) };
 
-    const namesakes = call.isInterchangeable ? Promise.resolve(1) : scope.order.countInTurn(name);
+    const namesakes = call.isInterchangeable ? Promise.resolve(1) : scope.order.countInRound(name);
     const saved = work.records.get(key);
     const isReplayed = saved !== undefined && isFinal(saved);
     if (isReplayed && saved.overtaken) await scope.races.untilOvertaken(saved.overtaken);
@@ -191,7 +191,7 @@ export class Steps {
           ? this.#wait(scope, key, call.wait, namesakes)
           : this.#run(scope, key, call, namesakes));
     if (ended === undefined) return undefined;
-    const [together] = await Promise.all([namesakes, scope.order.turnOf(key)]);
+    const [together] = await Promise.all([namesakes, scope.order.roundOf(key)]);
     if (this.#stopped !== undefined) throw this.#stopped;
     // The numbers have shifted if a list has changed, or if a branch had failed before its step.
     if (isReplayed && saved.namesakes !== 0 && (saved.namesakes ?? 1) !== together)
@@ -340,7 +340,7 @@ export class Steps {
   }
 
   #threw({ failures, order }: Scope, error: unknown): void {
-    if (this.#stopped === undefined && failures.threw(error, order.isInTurn))
+    if (this.#stopped === undefined && failures.threw(error, order.isInRound))
       this.#restart ??= new Error(NEEDS_REAL_ERROR);
   }
 
@@ -423,7 +423,7 @@ export class Steps {
     if ("error" in ended) this.#threw(scope, ended.error);
     scope.stopWaiting();
     if (scope.calls.size === 0) return;
-    const siblings = Promise.allSettled(scope.calls).then(() => scope.order.endOfTurn());
+    const siblings = Promise.allSettled(scope.calls).then(() => scope.order.endOfRound());
     // Without this error, the code would have waited for them too.
     if ("error" in ended && (this.interruption || scope.failures.explain(ended.error))) {
       await siblings;

@@ -66,20 +66,20 @@ export class Parking {
   /** Resolves when the wait is over, or to undefined when the run is. */
   park(key: string, promise: CallPromise<unknown>): Promise<WaitEnd | undefined> {
     if (this.#isClosed) return Promise.resolve(undefined);
-    this.#deps.steps.prolongTurn();
+    this.#deps.steps.prolongRound();
     return new Promise((resume) => this.#parked.set(key, { promise, resume }));
   }
 
   /** Call when the handler awaits a call that may be parked. */
   readonly awaited = (): void => {
     this.#returned = undefined;
-    this.#deps.steps.prolongTurn();
+    this.#deps.steps.prolongRound();
   };
 
   /** Call when any step or wait returns or throws. */
   returned(promise: CallPromise<unknown>): void {
     this.#returned = promise;
-    this.#deps.steps.prolongTurn();
+    this.#deps.steps.prolongRound();
   }
 
   /** The keys of the calls that nothing has ever awaited. */
@@ -143,7 +143,7 @@ export class Parking {
       this.#parked.delete(key);
       resume(end);
     }
-    if (ended.length > 0) this.#deps.steps.prolongTurn();
+    if (ended.length > 0) this.#deps.steps.prolongRound();
     return ended.length > 0;
   }
 

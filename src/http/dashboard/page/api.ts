@@ -203,9 +203,9 @@ interface Polled<T> {
  */
 export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Read<T> = get): Polled<T> {
   const [state, setState] = useState<Polled<T> & { readonly path?: string }>({});
-  const [turn, poll] = useReducer((n: number, _: undefined) => n + 1, 0);
+  const [polls, poll] = useReducer((n: number, _: undefined) => n + 1, 0);
 
-  // A new turn sends a new request.
+  // Each poll sends a new request.
   useEffect(() => {
     if (path === undefined) return;
     const ending = new AbortController();
@@ -227,7 +227,7 @@ export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Re
     void load();
     changes.addEventListener("change", next, { signal });
     return () => ending.abort();
-  }, [path, everyMs, read, turn]);
+  }, [path, everyMs, read, polls]);
 
   return state;
 }
