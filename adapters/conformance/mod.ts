@@ -21,7 +21,6 @@
  *
  * @module
  */
-
 import { cases } from "./cases.ts";
 import { applies, checkDeclared, type EngineUnderTest, type Harness, runCase } from "./run_cases.ts";
 

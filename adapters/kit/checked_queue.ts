@@ -8,6 +8,7 @@
 import {
   type BrokerQueue,
   type Capability,
+  type KeyLimit,
   MAX_ERROR_LENGTH,
   type QueueSettings,
   type Settlement,
@@ -26,7 +27,6 @@ import {
 } from "./checks.ts";
 import { BrokerError, QueueAbsentError } from "./core.ts";
 import { claimWithMemo, exchangeWithMemo, peekOptions } from "./deprecated.ts";
-import { checkedKeyLimit } from "./key_limits.ts";
 import { checkRecordWrites } from "./records.ts";
 import { type QueueMethods, wrapQueue } from "./wrap_queue.ts";
 
@@ -182,4 +182,20 @@ function cleanVerdict<V extends Settlement["verdict"]>(verdict: V): V {
   if (verdict.writes !== undefined) checkRecordWrites(verdict.writes);
   if (!("error" in verdict) || verdict.error === undefined) return verdict;
   return { ...verdict, error: verdict.error.slice(0, MAX_ERROR_LENGTH).toWellFormed() };
+}
+
+/**
+ * Returns a limit without other fields, or undefined if it has none.
+ *
+ * @throws {RangeError} if a number cannot be used. Stored, it would make each claim fail.
+ */
+function checkedKeyLimit({ running, rate }: KeyLimit = {}): KeyLimit | undefined {
+  const numbers = [
+    ...(running === undefined ? [] : [running]),
+    ...(rate === undefined ? [] : [rate?.jobs, rate?.perMs]),
+  ];
+  if (!numbers.every((one) => Number.isSafeInteger(one) && one >= 1))
+    throw new RangeError("Cannot limit a key: running, rate.jobs and rate.perMs must be integers from 1 on");
+  if (numbers.length === 0) return undefined;
+  return { ...(running && { running }), ...(rate && { rate: { jobs: rate.jobs, perMs: rate.perMs } }) };
 }

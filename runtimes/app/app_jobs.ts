@@ -3,7 +3,6 @@
  *
  * @module
  */
-
 import type { ObjectClass, RouteHandler } from "./host.ts";
 import type { BaseJobs } from "./jobs.ts";
 import type { DashboardOptions } from "./routes/dashboard.ts";

@@ -7,6 +7,7 @@ import * as v from "valibot";
 import type { AppContext, ContextRequest, CreateContext } from "../../src/define/context.ts";
 import type { Around } from "../../src/define/options.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
+import type { LogSink } from "../../src/log.ts";
 import { Producer } from "../../src/producer/producer.ts";
 import { callable, flag, options, validate } from "../../src/util/validate.ts";
 import { type DrainDeps, drain } from "../../src/worker/drain/drain.ts";
@@ -22,8 +23,8 @@ import type { Host } from "../app/host.ts";
 import type { BaseJobs, JobsMethods } from "../app/jobs.ts";
 import { withApp } from "../app/options/definition.ts";
 import { TEST_SEAM, type TestSeam } from "../app/test_seam.ts";
+import { consoleLog } from "../platform/shared/console_log.ts";
 import { hostedTestWorker, type TestOptions, type TestResult, type TestWorker } from "./test_worker.ts";
-import { printWarnings } from "./warnings.ts";
 
 type TestContext = Partial<AppContext>;
 type Steps = Readonly<Record<string, (step: Pick<StepAttempt, "attempt">) => unknown>>;
@@ -194,3 +195,9 @@ function testHost(ports: Ports, worker: WorkerDefinition, result: TestWorker["re
     needsWake: () => false,
   };
 }
+
+/** Prints warnings and errors. Leaves out failed attempts, which a test gets as results. */
+const printWarnings: LogSink = (level, message, fields) => {
+  const isFailedAttempt = "retryInMs" in fields || (level === "error" && "error" in fields);
+  if ((level === "warn" || level === "error") && !isFailedAttempt) consoleLog(level, message, fields);
+};

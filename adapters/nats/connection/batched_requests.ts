@@ -4,7 +4,6 @@
  *
  * @module
  */
-
 import { type PubAck, type Publication, tryPublish } from "../streams/publish.ts";
 import type { JetStreamApi, MessageQuery, StoredMessage } from "./jetstream_api.ts";
 

@@ -4,7 +4,6 @@
  *
  * @module
  */
-
 import { allEnded } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { Location } from "../messages/identity.ts";

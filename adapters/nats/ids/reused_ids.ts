@@ -6,7 +6,6 @@
  *
  * @module
  */
-
 import { getMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";

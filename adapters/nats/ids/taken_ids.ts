@@ -4,7 +4,6 @@
  *
  * @module
  */
-
 import { getMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsSession } from "../connection/session.ts";

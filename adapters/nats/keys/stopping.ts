@@ -4,7 +4,6 @@
  *
  * @module
  */
-
 import { allEnded, getMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsQueueState } from "../queue_state.ts";

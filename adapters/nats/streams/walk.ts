@@ -4,7 +4,6 @@
  *
  * @module
  */
-
 import { getMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 

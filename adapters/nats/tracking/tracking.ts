@@ -4,7 +4,6 @@
  *
  * @module
  */
-
 import { TakenIds } from "../ids/taken_ids.ts";
 import { UniqueIds } from "../ids/unique_ids.ts";
 import { KeyTurns } from "../keys/turns.ts";

@@ -7,10 +7,10 @@
 import type { GroupChange, GroupQuery, StoredGroup } from "../../../src/broker.ts";
 import { writeCounts } from "../../kit/core.ts";
 import { type GroupFields, readGroup } from "../../kit/group_fields.ts";
+import type { ScriptCaller } from "../connection/steps.ts";
 import { groupText } from "../enqueue_parts.ts";
 import { MAX_BYTES_PER_SCRIPT } from "../scripts/base/head.ts";
 import { CHANGE_GROUP, LIST_GROUPS } from "../scripts/mod.ts";
-import type { ScriptCaller } from "./search.ts";
 
 export async function listGroups(run: ScriptCaller, query: GroupQuery): Promise<StoredGroup[]> {
   const [min, max, limit] =

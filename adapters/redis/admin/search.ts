@@ -7,8 +7,6 @@ import type { JobState } from "../../../src/broker.ts";
 import { type ScriptCaller, stepsFor } from "../connection/steps.ts";
 import { BUILD_INDEX, SEARCH } from "../scripts/mod.ts";
 
-export type { ScriptCaller };
-
 /** The most steps in one request that builds an index. */
 const MAX_INDEX_STEPS = 20;
 

@@ -3,7 +3,11 @@
  *
  * @module
  */
+import type { RedisConnection } from "./connection.ts";
 import type { RedisClient } from "./transport.ts";
+
+/** A doubt lasts for this many checks, because a queue's claims also check only once in a period. */
+const CHECKS_IN_DOUBT = 2;
 
 /** The fields of `INFO` that concern evictions; `undefined` if they could not be read. */
 export interface EvictionInfo {
@@ -71,3 +75,20 @@ export function restartWarning(persistence: string): string | undefined {
 export const VANISHED =
   "the queue's keys were deleted or replaced (by a flush, an eviction, or a restart without persistence), and jobs may be lost; " +
   "find the cause, then restart to go on with the jobs that are there";
+
+const lastChecks = new WeakMap<RedisConnection, { at: number; evicted: number; doubts: number }>();
+
+/**
+ * True if Redis may evict keys, or has lately. Claims then replace the surveys, and decide whether to refuse.
+ * Takes one request in `verifyEveryMs`, and never rejects.
+ */
+export async function mayEvict(connection: RedisConnection, client: RedisClient): Promise<boolean> {
+  const { onEvictions, verifyEveryMs } = connection.options;
+  const { at = -Infinity, evicted = 0, doubts = 0 } = lastChecks.get(connection) ?? {};
+  const now = performance.now();
+  if (onEvictions === "ignore" || now - at < verifyEveryMs) return doubts > 0;
+  const info = readEvictionInfo(await orPlainInfo(client, "survey", ""));
+  const left = evictionProblem(info, evicted) === undefined ? doubts - 1 : CHECKS_IN_DOUBT;
+  lastChecks.set(connection, { at: now, evicted: info.evicted ?? evicted, doubts: left });
+  return left > 0;
+}

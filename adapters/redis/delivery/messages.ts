@@ -3,7 +3,6 @@
  *
  * @module
  */
-
 import type { ScriptCaller } from "../connection/steps.ts";
 import { DELIVER } from "../scripts/mod.ts";
 

@@ -6,7 +6,7 @@
 import type { QueueOutlook, SurveyedQueue } from "../../../src/broker.ts";
 import { closedError } from "../../kit/checked_queue.ts";
 import type { RedisConnection } from "../connection/connection.ts";
-import { mayEvict } from "../connection/eviction_check.ts";
+import { mayEvict } from "../connection/data_loss.ts";
 import { rulesText } from "../queue.ts";
 import { SURVEY } from "../scripts/mod.ts";
 

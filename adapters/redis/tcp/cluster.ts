@@ -8,7 +8,6 @@
  *
  * @module
  */
-
 import { connectionFailure, type RequestFailure } from "../connection/errors.ts";
 import type { RedisClient } from "../connection/transport.ts";
 import { type RedisSettings, unusableRedis } from "../settings.ts";

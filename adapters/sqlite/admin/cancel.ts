@@ -4,7 +4,6 @@
  *
  * @module
  */
-
 import { seqsOf } from "../tables/rows.ts";
 import type { Tables } from "../tables/statements.ts";
 import type { FoundRow } from "./find.ts";

@@ -5,7 +5,6 @@
  *
  * @module
  */
-
 import type { Patience } from "./busy_wait.ts";
 import type { SqlTrouble } from "./driver.ts";
 import { type ExplainTrouble, TROUBLE_MESSAGES } from "./errors.ts";

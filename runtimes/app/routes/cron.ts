@@ -8,7 +8,8 @@ import { InvalidOptionError } from "../../../src/errors.ts";
 import { options, validate } from "../../../src/util/validate.ts";
 import type { DrainOptions, Host, RouteHandler } from "../host.ts";
 import { hasBearer, refusal, reportingSettings } from "./guards.ts";
-import { JSON_HEADERS, slowJson } from "./slow_json.ts";
+
+const JSON_HEADERS = { "Content-Type": "application/json", "Cache-Control": "no-store" } as const;
 
 export interface CronOptions extends Pick<DrainOptions, "budget" | "queues"> {
   /** The scheduler's Bearer token. Default: `CRON_SECRET`. Without one, the route refuses everyone. */
@@ -44,5 +45,30 @@ export function cronRoute(host: Pick<Host, "env" | "drain" | "waitUntil">, given
     host.waitUntil(Promise.allSettled([draining]));
     if ("Bun" in globalThis) return await slowJson(draining, BUN_KEEP_ALIVE_MS);
     return Response.json(await draining, { headers: JSON_HEADERS });
+  });
+}
+
+/**
+ * Sends a space every `everyMs`, and then the value. The first space fixes the status at 200, so a later
+ * failure breaks the response off.
+ */
+export async function slowJson(value: Promise<unknown>, everyMs: number): Promise<Response> {
+  if (await resolvesWithin(value, everyMs)) return Response.json(await value, { headers: JSON_HEADERS });
+  const encoder = new TextEncoder();
+  const body = new ReadableStream<Uint8Array>({
+    start: (controller) => controller.enqueue(encoder.encode(" ")),
+    async pull(controller) {
+      const isKnown = await resolvesWithin(value, everyMs);
+      controller.enqueue(encoder.encode(isKnown ? JSON.stringify(await value) : " "));
+      if (isKnown) controller.close();
+    },
+  });
+  return new Response(body, { headers: JSON_HEADERS });
+}
+
+function resolvesWithin(value: Promise<unknown>, ms: number): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => resolve(false), ms);
+    void value.then(() => resolve(true), reject).finally(() => clearTimeout(timer));
   });
 }

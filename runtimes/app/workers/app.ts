@@ -10,17 +10,23 @@ import { dashboard as files } from "../../../src/http/dashboard/mod.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { connectRedisOverHttp } from "../../brokers/redis_over_http.ts";
 import type { BrokerSpec } from "../../brokers/spec.ts";
+import { consoleLog, harmless } from "../../platform/workers/console_log.ts";
 import type { Jobs } from "../app_jobs.ts";
-import type { GivenOptions } from "../options/options.ts";
+import type { ObjectClass } from "../host.ts";
+import type { GivenOptions, Settings } from "../options/options.ts";
 import type { DashboardOptions } from "../routes/dashboard.ts";
 import { routeWithFiles } from "./dashboard.ts";
 import type { ConnectUrl } from "./host.ts";
+import { env, namespaceOf } from "./host.ts";
 import { partsOf, workersJobs } from "./jobs.ts";
 import { createQueueObject } from "./object.ts";
 import { rehearsedRedis } from "./rehearsal/redis_replies.ts";
 import type { ChooseRehearsed } from "./rehearsal/rehearse.ts";
 import type { OpenRehearsed } from "./rehearsal/stage.ts";
-import { warningOfUpstash } from "./unused_upstash.ts";
+
+const UNUSED_UPSTASH =
+  "UPSTASH_REDIS_REST_URL is set, but jobs go to the Durable Objects of EDDY_QUEUE. To use Redis, set " +
+  'EDDY_BROKER to that URL. To keep the objects without this warning, set EDDY_BROKER to ""';
 
 export function appJobs(options: GivenOptions, connectUrl: ConnectUrl, choose: ChooseRehearsed): Jobs {
   const jobs = workersJobs(options, connectUrl, choose);
@@ -43,3 +49,18 @@ export async function connectOverHttp(spec: BrokerSpec, platform: Platform, warn
 
 export const openRehearsedRedis: OpenRehearsed = (stage, platform) =>
   connectOverHttp({ kind: "redis", ...rehearsedRedis(stage) }, platform);
+
+/** Returns a class that warns once per isolate if `EDDY_QUEUE` wins over Upstash's variables. */
+function warningOfUpstash(base: ObjectClass, settings: Settings): ObjectClass {
+  let isChecked = false;
+  return class extends base {
+    constructor(...given: ConstructorParameters<ObjectClass>) {
+      super(...given);
+      if (isChecked) return;
+      isChecked = true;
+      const hasChosen = settings.partitions !== undefined || env.EDDY_BROKER !== undefined;
+      if (!hasChosen && env.UPSTASH_REDIS_REST_URL && namespaceOf(settings) !== undefined)
+        harmless(settings.log ?? consoleLog)("warn", UNUSED_UPSTASH, {});
+    }
+  };
+}

@@ -16,8 +16,7 @@ import { journalLines } from "../output/journal.ts";
 import { PEEK_FLAGS } from "../output/peeking.ts";
 import { printable, printableJson, shortened, shownMoment } from "../output/printable.ts";
 import { foldedStack } from "../output/stack_trace.ts";
-import { shownAttempts, shownReason } from "../output/states.ts";
-import { continuesAt, shownJobRef, shownWaits } from "../output/waits.ts";
+import { continuesAt, shownAttempts, shownJobRef, shownReason, shownWaits } from "../output/states.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({

@@ -5,8 +5,20 @@
  */
 import { parseArgs } from "node:util";
 import type { GenericSchema, InferOutput } from "valibot";
+import * as v from "valibot";
+import { expectedDuration, parseDuration } from "../../../src/util/parse_duration.ts";
 import { didYouMean, nearest, oneOf, validateValue, wholeText } from "../../../src/util/validate.ts";
-import { DURATION } from "./duration.ts";
+
+/** A schema for a duration such as `90s`. Returns its milliseconds. */
+export const DURATION = v.pipe(
+  v.custom<string>(
+    (text) => typeof text === "string" && Number.isSafeInteger(parseDuration(text)),
+    ({ input }) => expectedDuration(input),
+  ),
+  v.check((text) => parseDuration(text) > 0, "a duration of 1ms or more"),
+  v.transform(parseDuration),
+  v.maxValue(10_000_000 * 86_400_000, "at most 10,000,000 days"),
+);
 
 /** The command line is wrong. Exit code 2. */
 export class UsageError extends Error {

@@ -14,7 +14,7 @@ import type {
 } from "../../../src/workflow/journal/details.ts";
 import { shortened, shownMoment } from "./printable.ts";
 import { foldedStack } from "./stack_trace.ts";
-import { shownJobRef } from "./waits.ts";
+import { shownJobRef } from "./states.ts";
 
 /** The length of the axis in characters. */
 const AXIS_LENGTH = 24;

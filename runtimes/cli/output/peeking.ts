@@ -11,8 +11,7 @@ import { shownId } from "../../../src/names.ts";
 import type { AtQueue } from "../queue_command.ts";
 import type { ListEntry } from "../store/store.ts";
 import { printable, printableJson, shownMoment } from "./printable.ts";
-import { shownAttempts, shownReason, shownState } from "./states.ts";
-import { shownJobRef, shownWaits } from "./waits.ts";
+import { shownAttempts, shownJobRef, shownReason, shownState, shownWaits } from "./states.ts";
 
 export const PEEK_FLAGS = {
   limit: { kind: "count", unit: "jobs", least: 1, default: 20, help: "maximum number of jobs to show" },

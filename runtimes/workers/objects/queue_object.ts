@@ -39,8 +39,7 @@ import type { ObjectContext, ObjectId, ObjectInstance } from "../types.ts";
 import { ObjectDrains } from "./queue/drain_timing.ts";
 import { DrainingBroker, tick } from "./queue/draining_broker.ts";
 import { DueRecords } from "./queue/due_records.ts";
-import { findObject } from "./queue/other_objects.ts";
-import { OutboxRelay, SEND_TIMEOUT_MS } from "./queue/outbox_relay.ts";
+import { findObject, OutboxRelay, SEND_TIMEOUT_MS } from "./queue/outbox_relay.ts";
 import {
   type CallDepth,
   type FollowUpReceiver,

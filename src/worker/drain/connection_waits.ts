@@ -4,15 +4,20 @@
  *
  * @module
  */
+import type { AbortedRequest } from "../../loop/budget/connections.ts";
 import type { QueueView } from "../../loop/views.ts";
 import type { CancelTimer } from "../../platform.ts";
+import { ignoreRejection } from "../../util/async.ts";
 import { MINUTE_MS } from "../history/entries.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
-import { warnOfAborts } from "./connection_warnings.ts";
 import type { IdleQueues } from "./idle_queues.ts";
 import { fromNote } from "./last_drain.ts";
+import { objectsOption } from "./objects_option.ts";
 
+const LEFT_BEHIND =
+  "A request outlived its job and had no response after 30 s. Eddy aborted it, because all connections were " +
+  "taken and other jobs could not send. Await each request in the handler, and give it a timeout";
 const SAMPLE_MS = 1_000;
 /** A burst is no shortage. Since the queue ran dry, samples with a wait must lead the others by this many. */
 const LEAST_LEAD = 10;
@@ -66,4 +71,35 @@ function waitsForConnection(queue: QueueView): boolean {
   const mayClaimMore =
     claimSize.wasLastClaimFull && calls.size < (options.settings.rules?.running ?? Infinity);
   return queue.takesJobs && queue.lacksConnection && (waiting.length > 0 || mayClaimMore);
+}
+
+/** Warns once per queue and kind if a lack of connections ends a request, whose error blames the service. */
+function warnOfAborts({ budget, queues, log }: WorkerLoopDeps, { state }: WorkerLoop): void {
+  const logged = new Set<string>();
+  budget?.connections.onAborted((request) => {
+    const { kind, queue } = request;
+    if (logged.has(`${kind} ${queue}`)) return;
+    logged.add(`${kind} ${queue}`);
+    const options = queues.find(({ handler }) => handler.queue.name === queue)?.options;
+    const slots = options?.totalConcurrency ?? options?.concurrency ?? 1;
+    const message = kind === "leftBehind" ? LEFT_BEHIND : afterWait(request, slots, budget.connections.limit);
+    // A log that fails must not change the request's error.
+    ignoreRejection(state.runDetached(async () => log?.("warn", message, { queue })));
+  });
+}
+
+function afterWait(
+  { queue, waitedMs, parallel }: AbortedRequest & { kind: "waited" },
+  slots: number,
+  limit: number,
+): string {
+  const slotsPerObject = Math.max(1, Math.floor(limit / parallel));
+  const option = objectsOption(queue, Math.ceil(slots / slotsPerObject));
+  const message =
+    `A request waited ${Math.ceil(waitedMs)} ms for a connection, and its caller then aborted it. ` +
+    "A client's own timeout includes that wait, so the service may be healthy. " +
+    `With EDDY_DRAINS bound, pass \`${option}\` to createJobs`;
+  if (parallel <= limit) return message;
+  const why = `A job made ${parallel} requests at once, and an object has ${limit} connections`;
+  return `${message}. ${why}. If that is not enough, send fewer at once or raise the client's timeout`;
 }

@@ -9,15 +9,21 @@
  *
  * @module
  */
-import { type Delivery, type JobState, offers, PARENT_HEADER, type Verdict } from "../../broker.ts";
+import {
+  type Delivery,
+  type JobState,
+  offers,
+  PARENT_HEADER,
+  type Signal,
+  type Verdict,
+} from "../../broker.ts";
 import { namedError } from "../../define/on_error.ts";
-import { attemptOf, hasWaited } from "../../job/saved.ts";
+import { attemptOf, fromSavedFollowUp, hasWaited, toSavedFollowUp } from "../../job/saved.ts";
 import { FIRST_RENEWAL_SHARE } from "../../loop/lease_times.ts";
 import type { JobView } from "../../loop/views.ts";
 import { shownId } from "../../names.ts";
 import { onTime } from "../verdicts.ts";
 import { isSameJob, type SideRequestDeps, type SideRequests } from "./side_requests.ts";
-import { ackSignal, storedAck } from "./stored_acks.ts";
 
 /** A success is looked up at once, and then after these numbers of leases. After that it is forgotten. */
 const GAPS_IN_LEASES = [1, 1, 2, 4, 8];
@@ -178,4 +184,21 @@ export class LateSuccesses {
 
 function succeeded({ delivery }: JobView): string {
   return `The handler of job ${shownId(delivery.id)} succeeded, but its lease was lost before the broker confirmed that`;
+}
+
+/** The name includes the time of the enqueue, so that a later job with the same id ignores the signal. */
+function nameFor({ enqueuedAt }: Delivery): string {
+  return `~ack~${Math.floor(enqueuedAt)}`;
+}
+
+/** Stores an ack with its job. An ack needs a lease, so the worker that claims the job next sends it. */
+function ackSignal(delivery: Delivery, ack: Verdict): Signal {
+  return [nameFor(delivery), JSON.stringify({ ...ack, enqueue: ack.enqueue?.map(toSavedFollowUp) })];
+}
+
+function storedAck(delivery: Delivery): Verdict | undefined {
+  const signal = delivery.signals?.find(([name, value]) => value[0] === "{" && name === nameFor(delivery));
+  if (signal === undefined) return undefined;
+  const { enqueue, ...ack } = JSON.parse(signal[1]);
+  return enqueue ? { ...ack, enqueue: enqueue.map(fromSavedFollowUp) } : ack;
 }

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { Hono } from "hono";
 import { type DashboardOptions, queue } from "../../../runtimes/app/mod.ts";
-import { slowJson } from "../../../runtimes/app/routes/slow_json.ts";
+import { slowJson } from "../../../runtimes/app/routes/cron.ts";
 import { scratchJobs } from "./scratch.ts";
 
 const { create } = scratchJobs();

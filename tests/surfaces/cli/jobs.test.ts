@@ -3,7 +3,7 @@ import { beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
 import * as v from "valibot";
 import { rowsOf } from "../../../runtimes/cli/commands/job.ts";
-import { DURATION } from "../../../runtimes/cli/input/duration.ts";
+import { DURATION } from "../../../runtimes/cli/input/flags.ts";
 import type { JobDetails } from "../../../src/producer/single_jobs.ts";
 import { shownDuration } from "../../../src/util/duration_text.ts";
 import { eddy, scratch } from "./process.ts";

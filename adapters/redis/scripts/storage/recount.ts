@@ -14,7 +14,6 @@
  *
  * @module
  */
-
 import { MAX_STEP_BYTES, MAX_STEP_JOBS } from "../../connection/steps.ts";
 import { FORMAT, SPREAD_FORMAT } from "../../format/version.ts";
 import { lua } from "../base/lua.ts";

@@ -11,9 +11,10 @@ import type {
   FollowUpRoute,
   OutboxBatch,
 } from "../../../../adapters/sqlite/enqueue/outbox.ts";
-import { BrokerError, describeThrown } from "../../../../src/errors.ts";
+import { BrokerError, describeThrown, InvalidOptionError } from "../../../../src/errors.ts";
 import type { LogSink } from "../../../../src/log.ts";
 import type { CancelTimer, Platform } from "../../../../src/platform.ts";
+import type { ObjectContext, ObjectNamespace } from "../../types.ts";
 
 /** The longest call of another object, in milliseconds. */
 export const SEND_TIMEOUT_MS = 5_000;
@@ -190,4 +191,26 @@ export class OutboxRelay {
       return retryInMs;
     }
   }
+}
+
+/**
+ * Returns the stub of the target's object. Its namespace is the one in which the source's name leads to this
+ * object. That also shows that objects are named after their queues.
+ *
+ * @throws {InvalidOptionError} if there is no such namespace. A guess could give jobs to the wrong tenant.
+ */
+export function findObject(ctx: ObjectContext, env: unknown, { source, target }: FollowUpRoute): unknown {
+  const namespace = [...Object.values(env ?? {}), ...Object.values(ctx.exports ?? {})]
+    .filter(isNamespace)
+    .find((one) => String(one.idFromName(source)) === String(ctx.id));
+  if (namespace !== undefined) return namespace.get(namespace.idFromName(target));
+  throw new InvalidOptionError(
+    `Cannot find the Durable Object of queue ${target}: this object is not named after its queue ${source}, or the Worker has no binding for its class. Pass objectOf to queueObject`,
+  );
+}
+
+function isNamespace(binding: unknown): binding is ObjectNamespace {
+  const { idFromName, fetch } = (binding ?? {}) as Record<string, unknown>;
+  // A service binding seems to have every method, and calling one sends a request.
+  return typeof idFromName === "function" && fetch === undefined;
 }
