@@ -23,7 +23,7 @@ import { OpeningRetries } from "./opening_retries.ts";
 import { type DrainDeps, type HostOptions, resolveDrainOptions } from "./options.ts";
 import { recordEnd, recordFailure } from "./record_end.ts";
 import { buildReport, type DrainReport } from "./report.ts";
-import { REQUESTS_PER_QUEUE, Rotation } from "./rotation.ts";
+import { REQUESTS_PER_QUEUE, Rotation } from "./turns.ts";
 
 export type { DrainEnd } from "../../job/running/job_budget.ts";
 export type { BudgetOptions, DrainDeps, HostOptions } from "./options.ts";
