@@ -59,7 +59,7 @@
  *   nats-server 2.10 can also forget a stream's last sequence. See `streams/skipped_jobs.ts`.
  * - *Ids.* The server forgets an id `dedupeWindow` after the enqueue, even if the job still waits or runs.
  *   Only a tracked job keeps its id, through its record, so a delayed job with an id of your own is tracked.
- *   All programs share one window: see `streams/dedupe_window.ts`. For a window of 0, see `ids/reused_ids.ts`.
+ *   All programs share one window: see `dedupe_window.ts`. For a window of 0, see `reused_ids.ts`.
  * - *Restarted servers.* They know only the ids of messages that still exist. So a job with the id of a
  *   finished one can be enqueued again. The server has the ids of all jobs of the last `dedupeWindow` in
  *   memory.
@@ -69,10 +69,8 @@
  *
  * ## The code
  *
- * A job passes through `enqueue/enqueue.ts`, `delivery/claim.ts` with `delivery/pull.ts`, `delivery/leases.ts`, and `delivery/settle.ts`. `connection/link.ts` finds
- * a server, and `connection/session.ts` is one connection to it. `streams/provisioning.ts` creates and checks streams.
- * `delivery/survey.ts` and `streams/contents.ts` find the work without listing all that waits. `tracking/`, `schedules/`,
- * `limits/`, `running/`, `keys/` and `unique/` build on the compare-and-set of `state/`.
+ * A job passes through `enqueue/`, and then through `claim.ts`, `leases.ts` and `settle.ts` in `delivery/`.
+ * `tracking/`, `schedules/`, `limits/`, `keys/` and `ids/` build on the compare-and-set of `state/`.
  *
  * Requests use the core API of nats.ws. Its JetStream client gives each request a timer of its own, and
  * neither repeats one during an election nor waits for a duplicate that is not committed yet.

@@ -26,7 +26,7 @@ export function wholeMs(ms: number): string {
   return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER));
 }
 
-/** Returns a job as the two arguments that `add` in `scripts/enqueue/add.ts` takes: its delay and its record. */
+/** Returns a job as the arguments for `add` in `scripts/enqueue/add.ts`: its delay and its record. */
 export function jobArgs(job: NewJob): [string, string] {
   const lasting = job.replacesDone ? `r${job.replacesDone.doneAt}` : "u";
   const unique = job.dedupe ? (job.unique === undefined ? lasting : UNIQUE_MARKS[job.unique]) : "";

@@ -9,8 +9,8 @@
  * - `queue` (hash): `generation`, a random mark that is lost with the data; `place`, a counter; `paused`;
  *   `memo`; `largest`, the size of the largest record so far; `passed:1` and `passed:2`, how often normal and
  *   low jobs were passed over; `cancelled`, the cancelled jobs of current leases; `rules`, `held` and
- *   `recent`, for the limits; `marked`, set once a job had a key; `format` (see `format/version.ts`); `counted`
- *   (see `scripts/storage/recount.ts`). `scripts/base/head.ts` names the others.
+ *   `recent`, for the limits; `marked`, set once a job had a key; `format` (see `format/version.ts`);
+ *   `counted` (see `scripts/storage/recount.ts`). `scripts/base/head.ts` names the others.
  * - `ready:0`, `ready:1`, `ready:2` (lists): ready jobs of high, normal and low priority.
  * - `returned` (sorted set): jobs that were claimed and came back, or were indexed. They run before those in
  *   the lists.
@@ -21,15 +21,15 @@
  * - `appended:ID` (list): texts that were appended to the jobs of a lease. See `scripts/delivery/saves.ts`.
  * - `verdict:ID` (string, expires): a verdict that waits for room. See `scripts/delivery/set_aside.ts`.
  * - `history` (list): the entries of the queue's history.
- * - `delayed:ids`, `returned:ids` and `lines:ids` (sorted sets): indexes by id. See `scripts/ids/id_index.ts`.
+ * - `delayed:ids`, `returned:ids` and `lines:ids` (sorted sets): indexes by id. See `ids/id_index.ts`.
  * - `leases` (sorted set): lease ids by deadline.
  * - `dead` (hash), `dead:order` and `dead:ids` (sorted sets): dead letters, their order, and an index by job
  *   id.
  * - `done:ID` (string, expires) and `done` (sorted set): finished jobs that were kept, and their order.
  * - `members:ID` (hash), `groups` and `pending` (sorted sets): groups. See `scripts/messages/groups.ts`.
- * - `records` (hash), `records:names` and `records:due` (sorted sets): see `scripts/storage/queue_records.ts`.
+ * - `records` (hash), `records:names` and `records:due` (sorted sets): see `storage/queue_records.ts`.
  * - `records:run:ID:` (hash) and `records:runs` (sorted set): the pages of each run, and the runs with pages.
- * - `tail:NAME` (string): the saved text and the body of a run that is not held. See `scripts/storage/tails.ts`.
+ * - `tail:NAME` (string): the saved text and the body of a run that is not held. See `storage/tails.ts`.
  * - `group:ID` (string, expires): the counter of `FollowUp.group`.
  * - `id:ID` and `request:ID` (strings): known job ids and enqueues, against duplicates. If the id is only
  *   taken while its job waits, `id:ID` is a list with the job.

@@ -35,7 +35,7 @@
  *   NULL if it takes no part in that, for example because it is delayed.
  * - `saved`: the text that was last saved with the job. While the job is held, `eddy_appends` may have more.
  * - `retry_at`: the `due_at` of its last retry. A change of its key's rate does not shorten that delay.
- * - `mailbox`: its row of `eddy_mailboxes`, if it has signals or has waited for some. See `messages/mailbox_rows.ts`.
+ * - `mailbox`: its row of `eddy_mailboxes`, if it has signals or has waited for some. See `mailbox_rows.ts`.
  * - `urgent`: 1 while a signal lets it past the rates. See `limits/urgent.ts`.
  *
  * `eddy_history` has the `first` entry of each queue's history, and the `later` ones as JSON.

@@ -4,14 +4,14 @@
  * Such a job may be the one that kills its workers. So it runs with nothing else in hand. Then it takes no
  * other job with it, and no other job can use up its last attempt.
  *
- * A queue that claims a last chance joins `isolatedQueues`, and the first in that line has the worker to itself.
- * Other queues release the jobs that wait, and claim nothing. A last chance that has other jobs beside it is
- * released. When the worker holds nothing any more, the queue claims it again, alone. The queue leaves the
- * line when its last chances have run, or when another worker probably has them. A drain in which nothing
- * runs yet releases the other jobs instead.
+ * A queue that claims a last chance joins `isolatedQueues`, and the first in that line has the worker to
+ * itself. Other queues release the jobs that wait, and claim nothing. A last chance that has other jobs
+ * beside it is released. When the worker holds nothing any more, the queue claims it again, alone. The queue
+ * leaves the line when its last chances have run, or when another worker probably has them. A drain in which
+ * nothing runs yet releases the other jobs instead.
  *
- * Between two last chances, another queue gets a time slice if it has stood still for a second, and for as long as
- * one of its jobs takes. All queues have to wait for that job.
+ * Between two last chances, another queue gets a time slice if it has stood still for a second, and for as
+ * long as one of its jobs takes. All queues have to wait for that job.
  *
  * @module
  */
@@ -60,7 +60,7 @@ export function canEndIsolation(queue: QueueState): boolean {
   return worker.isolatedQueues[0] === queue && releasedLastChances === 0 && worker.holdsNoLease;
 }
 
-/** True if the queue has the worker to itself, and has to give the others a time slice before its next claim. */
+/** True if the queue has the worker to itself, and owes the others a time slice before its next claim. */
 export function owesTimeSlice(queue: QueueState): boolean {
   const { worker } = queue;
   return worker.isolatedQueues[0] === queue && worker.isolatedMs >= TIME_SLICE_MS && worker.holdsNoLease;

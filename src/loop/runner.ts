@@ -16,8 +16,8 @@ import type { CallView, JobView, RequestView } from "./views.ts";
  */
 export interface Runner<Call extends CallView = CallView> {
   /**
-   * Calls the handler with these jobs, and tells `claimSize.noteJobTime` how long each took. Returns the time when
-   * it hands control back.
+   * Calls the handler with these jobs, and tells `claimSize.noteJobTime` how long each took. Returns the time
+   * when it hands control back.
    */
   start(jobs: readonly JobView[], now: number): number;
   /** Aborts the signal of the call's job at this index. */
@@ -33,8 +33,8 @@ export interface Runner<Call extends CallView = CallView> {
   /** Returns how the loop has to treat a delivery. Default: as an ordinary job. */
   traitsOf?(delivery: Delivery): JobTraits;
   /**
-   * Takes the jobs of each claim, even if there are none. It gives each a verdict, or passes it to `addWaiting`
-   * of the state, as the default does. Returns in how many milliseconds it needs another claim.
+   * Takes the jobs of each claim, even if there are none. It gives each a verdict, or passes it to
+   * `addWaiting` of the state, as the default does. Returns in how many milliseconds it needs another claim.
    */
   admit?(jobs: readonly JobView[], reply: ClaimReply, now: number): number;
   /** Sends a request with `sendRequest`, as the default does. Other work can travel along. */

@@ -1,6 +1,6 @@
 /**
- * Runs a workflow's function against its journal. The function runs in rounds: it gets one outcome, and goes on
- * until it is blocked. Calls that the journal has are compared with it. Later ones are added.
+ * Runs a workflow's function against its journal. The function runs in rounds: it gets one outcome, and goes
+ * on until it is blocked. Calls that the journal has are compared with it. Later ones are added.
  *
  * @module
  */

@@ -2,8 +2,8 @@
  * `keepIds`: a job with an id has a record, and its id stays taken for a window after its end.
  *
  * The job's producer decides that, and ends the job's uid with the window. All releases copy a uid
- * to each later message, so a worker needs no option. An ack leaves a note (see `tracking/results.ts`), and a dead
- * letter has the window's end in its record.
+ * to each later message, so a worker needs no option. An ack leaves a note (see `tracking/results.ts`), and a
+ * dead letter has the window's end in its record.
  *
  * @module
  */

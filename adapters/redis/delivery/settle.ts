@@ -32,8 +32,8 @@ export function tokensOf(slots: number): readonly string[] {
 }
 
 /**
- * The lengths that the last saves of leases have returned, oldest first. See `scripts/delivery/saves.ts`. A save whose
- * lease is missing here costs one more command.
+ * The lengths that the last saves of leases have returned, oldest first. See `scripts/delivery/saves.ts`. A
+ * save whose lease is missing here costs one more command.
  */
 export type ListLengths = Map<string, number>;
 const MAX_LIST_LENGTHS = 1_000;

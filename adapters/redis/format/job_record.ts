@@ -1,5 +1,5 @@
 /**
- * Turns jobs into the records that Redis stores, and back. `scripts/storage/job_record.ts` describes their format.
+ * Turns jobs into the records that Redis stores, and back. See `scripts/storage/job_record.ts`.
  *
  * @module
  */

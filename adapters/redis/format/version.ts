@@ -13,7 +13,7 @@ export const FORMAT = 3;
 
 /**
  * The format of a queue once one of its runs has a key of its own: see `scripts/storage/tails.ts` and
- * `scripts/storage/record_writes.ts`. Other queues keep {@linkcode FORMAT}, so earlier releases can still use them.
+ * `scripts/storage/record_writes.ts`. Other queues keep {@linkcode FORMAT}, so earlier releases can use them.
  */
 export const SPREAD_FORMAT = 4;
 

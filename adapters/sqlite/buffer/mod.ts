@@ -6,7 +6,7 @@
  *
  * The adapter does not know of the buffer. The statements that a successful job needs have versions here that
  * look in both places. Any other statement first spills the parts that it declares into their tables. So a
- * new statement needs only its flags (`tables/uses.ts`). If you change a statement, change its version here too.
+ * new statement needs only its flags (`uses.ts`). If you change a statement, change its version here too.
  *
  * @module
  */

@@ -13,7 +13,7 @@ export type StatementName = {
 export interface BufferPart {
   /** Versions of statements that also see the buffer. They have the same parameters and results. */
   readonly statements: { readonly [Name in StatementName]?: (...params: never[]) => Rows };
-  /** The flag of the statements that need this part's rows in the table. See `tables/uses.ts`. */
+  /** The flag of the statements that need this part's rows in the table. See `uses.ts`. */
   readonly flag: number;
   /** Moves all rows to the table. */
   spill(): void;

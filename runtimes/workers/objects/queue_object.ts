@@ -6,8 +6,8 @@
  * - Claims, renewals and settlements are function calls. They cost no requests, so handlers can use the whole
  *   budget of an event (50 or 10,000 requests). Each event renews it (`shared/events.ts`).
  * - Enqueues are served while a handler waits for something, and between two claims.
- * - A job starts only after its claim is on disk (`queue/draining_broker.ts`). A job that crashes the object has
- *   used up an attempt.
+ * - A job starts only after its claim is on disk (`queue/draining_broker.ts`). A job that crashes the object
+ *   has used up an attempt.
  * - Each queue has an object of its own, so it never delays another queue. Within an object all jobs share a
  *   thread and 128 MB of memory. A handler that computes for a long time delays enqueues. A job that crashes
  *   the object interrupts the jobs next to it, which run again at once in its next instance.

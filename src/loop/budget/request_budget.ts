@@ -250,9 +250,8 @@ export class RequestBudget {
     let each = 0;
     for (const { heldCount, unansweredClaim } of this.#queues)
       each += (heldCount > 0 ? 1 : 0) + (unansweredClaim ? 1 : 0);
-    const tries = Math.floor(
-      (this.plannedLimit - this.assumedUsed - this.owedToHandlers) / Math.max(1, each),
-    );
+    const unowed = this.plannedLimit - this.assumedUsed - this.owedToHandlers;
+    const tries = Math.floor(unowed / Math.max(1, each));
     const endsAt = Math.min(
       this.#drain.time.overAt,
       now + queue.limits.leaseMs,

@@ -59,7 +59,7 @@ test("a job needs less than 1.1 commands, and less than 1.9 with keys", async ()
   console.table(table);
   expect(plain.commandsPerJob).toBeLessThan(1.1);
   expect(table["an empty set of rules"].commandsPerJob).toBe(plain.commandsPerJob);
-  // The logs of `scripts/undo_log.ts` take one to three commands for each batch.
+  // The logs of `scripts/base/undo_log.ts` take one to three commands for each batch.
   expect(table["200 keys"].commandsPerJob).toBeLessThan(1.65 + 2 / BATCH);
   expect(table["a key for each job"].commandsPerJob).toBeLessThan(1.4 + 3 / BATCH);
   expect(table["200 keys in order"].commandsPerJob).toBeLessThan(1.7 + 2 / BATCH);

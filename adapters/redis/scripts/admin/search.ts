@@ -15,7 +15,7 @@ import { FOUND_JOBS } from "./found_jobs.ts";
 const MAX_SEEN = 8_000;
 const MAX_SEEN_BYTES = 1_500_000;
 
-/** Finds most held and finished jobs before the script's libraries are defined. `delivery/fast_path.ts` says why. */
+/** Finds most held and finished jobs before the script's libraries are defined. `fast_path.ts` says why. */
 const FAST_FIND = lua`
 local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
 local most_read = arg() == '1' and math.huge or ${MAX_UNINDEXED}
@@ -67,12 +67,12 @@ end
  * The deed `deleteDead` takes several ids in place of the signal, and deletes the oldest dead letter of each.
  * Its reply ends with the queues with messages, and a list with 1 for each id that had a dead letter.
  *
- * Long places have an index (see `ids/id_index.ts`). A full database has no room for one, and a search may then
- * take several requests. Workers move jobs meanwhile: from the delayed ones to the line of a key, to the end
- * of the ready ones, and from their head to a lease. The search takes the same way. It reads each place from
- * its end, because new jobs shift the others towards the part that is not read yet. Deleted jobs shift them
- * back, so each request reads a few jobs again. Every request looks at the leases. So a search misses only a
- * job that was claimed and retried between two of its requests.
+ * Long places have an index (see `ids/id_index.ts`). A full database has no room for one, and a search may
+ * then take several requests. Workers move jobs meanwhile: from the delayed ones to the line of a key, to the
+ * end of the ready ones, and from their head to a lease. The search takes the same way. It reads each place
+ * from its end, because new jobs shift the others towards the part that is not read yet. Deleted jobs shift
+ * them back, so each request reads a few jobs again. Every request looks at the leases. So a search misses
+ * only a job that was claimed and retried between two of its requests.
  *
  * An unfinished job comes before a dead letter or a finished job with the same id.
  */

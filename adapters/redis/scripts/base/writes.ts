@@ -12,7 +12,7 @@
  * 3. It then deletes the jobs in their old places (`on_commit`, `pop`).
  *
  * Wherever that ends, a job is in one place or in two, and no id is taken without a job. The next script
- * removes the copies that would do harm (`undo_log.ts`), and derives the counters again (`storage/recount.ts`).
+ * removes the copies that would do harm (`undo_log.ts`), and derives the counters again (`recount.ts`).
  *
  * A refusal can last, and each new try would add copies. So a script that meets one before the third phase
  * undoes its change (`on_undo`). That takes deletes, which a full database allows.

@@ -21,8 +21,8 @@ import { lua } from "../base/lua.ts";
  *
  * Marks at its end announce more arguments:
  *
- * - `?`: a wait. Its names and children as in `storage/waits.ts`, how many signals the delivery had, and the names to
- *   forget. The children are `=` if they stay.
+ * - `?`: a wait. Its names and children as in `storage/waits.ts`, how many signals the delivery had, and the
+ *   names to forget. The children are `=` if they stay.
  * - `#` and a number, without an argument: the job's id stays taken for at least so many milliseconds.
  * - `@` and a number, without an argument: `Commit.seen`.
  * - `=`: the JSON of `Commit.continues`.

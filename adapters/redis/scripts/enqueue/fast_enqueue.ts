@@ -1,7 +1,7 @@
 /**
  * The beginning of the enqueue script. It adds jobs that are ready, have no key, and have one priority.
  *
- * It runs before the rest of the script is even defined, for the reason in `delivery/fast_path.ts`. If Redis refuses a
+ * It runs before the rest of the script is even defined, for the reason in `fast_path.ts`. If Redis refuses a
  * write, or has seen the request or an id before, it takes back the jobs, and the rest of the script begins
  * anew.
  *

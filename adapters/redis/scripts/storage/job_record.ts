@@ -11,8 +11,8 @@
  *   record that was malformed, with its content as the body.
  * - `headers`: JSON, or nothing. A space in front marks a job that holds its id (see `NewJob.dedupe`), and
  *   `~` one that holds it only while it waits. Then comes `=KEY|` if the job has a key, or `>KEY|` if it is
- *   delayed and in turn (see `limits/keys.ts`). The job's wait and signals may follow (see `waits.ts`), and then a
- *   tab and the JSON of the text that is saved with the job. Also see `tails.ts`.
+ *   delayed and in turn (see `limits/keys.ts`). The job's wait and signals may follow (see `waits.ts`), and
+ *   then a tab and the JSON of the text that is saved with the job. Also see `tails.ts`.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
  * The Lua code that derives a queue's counters from its jobs: those of leases, of keys, and `held`.
  *
- * It runs while the field `counted` is missing: after a stopped script or a refused write (see `base/writes.ts`),
+ * It runs while the field `counted` is missing: after a stopped script or a refused write (see `writes.ts`),
  * and once for a queue without a format number. A queue with keys needs a walk over all its jobs. Each script
  * takes one step of it before its own work, and the field `walk` has `PURPOSE STAGE CURSOR` for the next one.
  *

@@ -1,8 +1,8 @@
 /**
  * Hands the results of steps to a handler one at a time, in the order in which they were saved.
  *
- * After each result the handler gets a round, in which it runs until it waits again. So parallel branches call
- * their next steps in the same order in every attempt, and the same step wins a race.
+ * After each result the handler gets a round, in which it runs until it waits again. So parallel branches
+ * call their next steps in the same order in every attempt, and the same step wins a race.
  *
  * @module
  */

@@ -43,7 +43,7 @@ export function wantsConnection(use: ConnectionUse, now: number): boolean {
   return isClaimDue || (queue.holdsNoLease && !queue.foundEmpty);
 }
 
-/** Returns how many calls keep one connection busy, while none waits much longer than `TARGET_BATCH_MS` (250 ms). */
+/** Returns how many calls keep one connection busy, while none waits much longer than 250 ms. */
 function callsPerConnection({ isMeasured, requestMs, leadMs = 0 }: ConnectionUse): number {
   // A quick first request says nothing of a job's later ones.
   if (!isMeasured || requestMs === undefined) return 1;
