@@ -12,7 +12,7 @@ export const MAX_TICK_MS = 20;
 /** How late a timer may fire, in milliseconds. */
 const TIMER_SLACK_MS = 10;
 
-export class BlockWatch {
+export class EventLoopWatch {
   /** By when the event loop should have had a tick. */
   #yieldBy = Number.POSITIVE_INFINITY;
   /** True after a block, until the event loop has had a tick. */

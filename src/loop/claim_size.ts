@@ -15,9 +15,9 @@ export interface EarlierJobStats {
 }
 
 /** The slowest of this many round trips counts: enough to see jitter, few enough to forget a hiccup. */
-const RECENT_ROUND_TRIPS = 8;
+const ROUND_TRIP_SAMPLES = 8;
 /** The jobs of about this many full claims count as recent. */
-const RECENT_CLAIMS = 16;
+const PACE_WINDOW_CLAIMS = 16;
 /** Less time of each slot says too little about the pace. */
 const MIN_PACE_SAMPLE_MS = 100;
 /** A round trip shorter than this share of a batch's work is not worth hiding. */
@@ -38,7 +38,7 @@ export interface ClaimOptions {
 
 export class ClaimSize {
   readonly #options: ClaimOptions;
-  readonly #clockStops: boolean;
+  readonly #hasFrozenClock: boolean;
   readonly #isDrain: boolean;
   readonly #autoPrefetch: AutoPrefetch;
   readonly #roundTripsMs: number[] = [];
@@ -52,7 +52,7 @@ export class ClaimSize {
   #lastClaimGot = 0;
   /** Jobs per slot since the queue last ran dry, and in the two bursts before that. */
   #jobsInBurst = 0;
-  #lastBursts: readonly [number, number] = [0, 0];
+  #lastBurstSizes: readonly [number, number] = [0, 0];
   /** Where the clock stops during computation: the times of jobs that ended at `#clockStoppedAt`. */
   #untimedJobs: number[] = [];
   #clockStoppedAt = 0;
@@ -62,7 +62,7 @@ export class ClaimSize {
   /** @param clockStops True if the platform's clock stands still while code computes. */
   constructor(options: ClaimOptions, clockStops: boolean, isDrain: boolean, measured?: EarlierJobStats) {
     this.#options = options;
-    this.#clockStops = clockStops;
+    this.#hasFrozenClock = clockStops;
     this.#isDrain = isDrain;
     this.#autoPrefetch = new AutoPrefetch(measured?.averageMs, measured?.prefetch, options.autoCeiling);
     this.#prefetch = this.#autoPrefetch.current;
@@ -117,12 +117,12 @@ export class ClaimSize {
     this.#jobsInBurst += perSlot;
     // The rule only compares its two arguments: a claim is full, or it is short and sets the size.
     if (got >= asked) return this.#autoPrefetch.claimed(1, 1);
-    if (this.#jobsInBurst > 0) this.#lastBursts = [this.#lastBursts[1], this.#jobsInBurst];
+    if (this.#jobsInBurst > 0) this.#lastBurstSizes = [this.#lastBurstSizes[1], this.#jobsInBurst];
     this.#jobsInBurst = 0;
     // A drain keeps its size, because jobs pile up until the next one. A worker keeps no more than its share
     // of the last two bursts, which leaves the rest to other workers.
     const { current } = this.#autoPrefetch;
-    const size = Math.max(perSlot, this.#isDrain ? current : Math.min(current, ...this.#lastBursts));
+    const size = Math.max(perSlot, this.#isDrain ? current : Math.min(current, ...this.#lastBurstSizes));
     this.#autoPrefetch.claimed(size + 1, size);
   }
 
@@ -165,21 +165,21 @@ export class ClaimSize {
   noteRoundTrip(ms: number): void {
     this.#roundTripMs = movingAverage(this.#roundTripMs, ms);
     this.#roundTripsMs.push(ms);
-    if (this.#roundTripsMs.length > RECENT_ROUND_TRIPS) this.#roundTripsMs.shift();
+    if (this.#roundTripsMs.length > ROUND_TRIP_SAMPLES) this.#roundTripsMs.shift();
   }
 
   /** Records a job's time. */
   noteJobTime(ms: number, now: number): void {
-    if (!this.#clockStops) return this.#addJobTime(ms);
+    if (!this.#hasFrozenClock) return this.#addJobTime(ms);
     // If the clock has moved, this job's time includes what it hid of the earlier ones.
-    if (now !== this.#clockStoppedAt) this.clockMoved(0);
+    if (now !== this.#clockStoppedAt) this.noteClockAdvance(0);
     this.#clockStoppedAt = now;
     this.#untimedJobs.push(ms);
   }
 
   /**
    * True if jobs just ended whose time is unknown. On Cloudflare Workers the clock only advances on I/O, so
-   * jobs that compute seem to take 0 ms. Call {@linkcode ClaimSize.clockMoved} after a tick of the event
+   * jobs that compute seem to take 0 ms. Call {@linkcode ClaimSize.noteClockAdvance} after a tick of the event
    * loop.
    */
   get hasUntimedJobs(): boolean {
@@ -187,14 +187,14 @@ export class ClaimSize {
   }
 
   /** True if the unmeasured jobs may have kept the event loop busy for too long to start another. */
-  get mayHaveBlocked(): boolean {
+  get mayBlockEventLoop(): boolean {
     const jobs = this.#untimedJobs.length;
     if (jobs === 0) return false;
     return jobs >= MAX_UNTIMED_JOBS || jobs * (this.#computeMs ?? MAX_TICK_MS) >= MAX_TICK_MS;
   }
 
   /** Splits the time that the clock had hidden evenly among the jobs that ended meanwhile. */
-  clockMoved(byMs: number): void {
+  noteClockAdvance(byMs: number): void {
     const jobs = this.#untimedJobs;
     if (jobs.length === 0) return;
     this.#untimedJobs = [];
@@ -205,7 +205,7 @@ export class ClaimSize {
 
   #addJobTime(ms: number): void {
     this.#autoPrefetch.ran(ms);
-    const kept = 1 - 1 / (RECENT_CLAIMS * Math.max(this.#options.concurrency, this.#lastClaimAsked));
+    const kept = 1 - 1 / (PACE_WINDOW_CLAIMS * Math.max(this.#options.concurrency, this.#lastClaimAsked));
     this.#recentJobs = this.#recentJobs * kept + 1;
     this.#recentWorkMs = this.#recentWorkMs * kept + ms;
     this.#ownAverageMs = movingAverage(this.#ownAverageMs, ms);

@@ -59,9 +59,9 @@ const YIELD: Action = Object.freeze({ kind: "yield" });
 const SEND: Action = Object.freeze({ kind: "send" });
 
 /** Verdicts wait this long for the reply to a claim that will probably bring jobs, in milliseconds. */
-const LINGER_MS = 5;
+const ACK_DELAY_MS = 5;
 /** But only this many. More would keep the broker busy later. */
-const MAX_LINGERING = 64;
+const MAX_DELAYED_ACKS = 64;
 
 /**
  * Returns the next action for a queue. The rules are tried in order, and the first one that applies counts.
@@ -78,7 +78,7 @@ export function decide<Call extends HandlerCall>(
   // Code kept the event loop busy. Replies may have arrived that nobody has read.
   if (queue.worker.eventLoop.mustYield(now)) return YIELD;
   // Some clocks show that only after a tick of the event loop.
-  if (queue.takesJobs && queue.claimSize.mayHaveBlocked) return YIELD;
+  if (queue.takesJobs && queue.claimSize.mayBlockEventLoop) return YIELD;
 
   // Deadlines come first, so the other rules need not check them.
   const inHand =
@@ -243,7 +243,7 @@ function startableJobs(queue: QueueState, now: number): readonly HeldJob[] | und
   // for claims and verdicts, and their replies are awaited.
   if (verdictsDueAt(queue) <= now) return undefined;
   const isAwaited = ({ verdicts, renew }: Request) => verdicts.length > 0 || renew.length > 0;
-  if (worker.isComputing && queue.requests.some(isAwaited)) return undefined;
+  if (worker.isCpuBound && queue.requests.some(isAwaited)) return undefined;
   return waiting.slice(0, queue.options.batchSize);
 }
 
@@ -272,16 +272,16 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
     return worker.isolatedQueues[0] === queue && worker.holdsNoLease ? timeSlicesEndAt(worker) : NEVER;
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
     if (queue.lackedSlots) return NEVER;
-    const inMs = queue.claimSize.claimAheadInMs(waiting.length, queue.calls.size, queue.runningForMs(now));
+    const inMs = queue.claimSize.claimAheadInMs(waiting.length, queue.calls.size, queue.totalRunningMs(now));
     return inMs === undefined ? NEVER : now + inMs;
   }
   // Verdicts are about to be sent, and one request can do both.
-  const comesLater = queue.lateClaimAt !== NEVER && !queue.wasEmpty;
+  const comesLater = queue.deferredClaimAt !== NEVER && !queue.wasEmpty;
   if (queue.can.exchange && !comesLater && verdictsDueAt(queue) <= now) return AT_ONCE;
   // A drain claims again when all is done, until the queue is empty.
   if (worker.isDrain && queue.holdsNoLease && !queue.foundEmpty) return AT_ONCE;
   // The late claim has to see what those verdicts change.
-  const lateAt = queue.lateClaimAt !== NEVER && queue.hasVerdictsInFlight ? NEVER : queue.lateClaimAt;
+  const lateAt = queue.deferredClaimAt !== NEVER && queue.hasVerdictsInFlight ? NEVER : queue.deferredClaimAt;
   return Math.min(pollAt, queue.retryAt, lateAt);
 }
 
@@ -342,7 +342,7 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
 /** Returns how many jobs the queue can take in the second after a claim of `max`. */
 function paceAfterClaim(queue: QueueState, max: number, slots: number, now: number): number {
   const { budget } = queue.worker;
-  const pace = queue.claimSize.jobsPerSecond(queue.calls.size + slots, queue.runningForMs(now));
+  const pace = queue.claimSize.jobsPerSecond(queue.calls.size + slots, queue.totalRunningMs(now));
   if (budget?.kind !== "bounded" || queue.hadKeys === false || pace < 1) return pace;
   const room = budget.roomToClaim(queue, max + Math.floor(pace), now);
   return typeof room === "number" ? Math.max(0, room - max) : 0;
@@ -387,10 +387,11 @@ function verdictsWaitUntil(queue: QueueState, since: number): number {
   if (phase !== "running" || !comesMore || worker.idleLastChances > 0) return AT_ONCE;
   // Under a limit, a free slot may get its next job only after these verdicts. No claim can take them along.
   if (!can.exchange && queue.freeSlots > 0 && limitsRunning(options.settings.rules))
-    return since + Math.min(LINGER_MS, options.settleWithinMs);
+    return since + Math.min(ACK_DELAY_MS, options.settleWithinMs);
   if (isBusy || can.exchange) return since + options.settleWithinMs;
   // The claim in flight may wait at the broker for long. After a full claim, its reply probably comes soon.
-  return claimSize.wasLastClaimFull && queue.verdicts.length <= MAX_LINGERING ? since + LINGER_MS : AT_ONCE;
+  const mayWait = claimSize.wasLastClaimFull && queue.verdicts.length <= MAX_DELAYED_ACKS;
+  return mayWait ? since + ACK_DELAY_MS : AT_ONCE;
 }
 
 /**

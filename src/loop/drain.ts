@@ -16,7 +16,7 @@ import type { Platform } from "../platform.ts";
 import { DrainBudget } from "./budget/budget.ts";
 import type { DrainLimits, Spent } from "./budget/planning.ts";
 import type { LoopEvent } from "./events.ts";
-import type { Loop, StopTimes } from "./loop.ts";
+import type { Loop, StopTimeouts } from "./loop.ts";
 import { Outage } from "./outage.ts";
 import type { QueueState } from "./queue_state.ts";
 import { RateChecks } from "./rate_checks.ts";
@@ -31,14 +31,14 @@ interface OtherWork {
   readonly dueAt: number;
   advance(): void;
   /** Called when all is done. Returns until when jobs may still come, or undefined to end the drain. */
-  staysUntil(): number | undefined;
+  keepAliveUntil(): number | undefined;
 }
 
-const NO_OTHER_WORK: OtherWork = { isDone: true, dueAt: NEVER, advance() {}, staysUntil: () => undefined };
+const NO_WORK: OtherWork = { isDone: true, dueAt: NEVER, advance() {}, keepAliveUntil: () => undefined };
 
 interface DrainPlan {
   /** The longest times for a stop. The budget may shorten them. */
-  readonly times: StopTimes;
+  readonly times: StopTimeouts;
   readonly other?: OtherWork;
   /** Ends the drain early and gracefully. */
   readonly signal?: AbortSignal | undefined;
@@ -51,7 +51,7 @@ interface DrainPlan {
 export interface PreparedDrain {
   readonly budget: BudgetView;
   /** Returns the drain of the loop that was given this budget. */
-  readonly drainOf: (loop: Loop) => Readonly<Drain>;
+  readonly createDrain: (loop: Loop) => Readonly<Drain>;
 }
 
 /** Starts a drain's budget. Its time runs from now on. */
@@ -62,7 +62,7 @@ export function prepareDrain(
   spent?: Spent,
 ): PreparedDrain {
   const budget = new DrainBudget(platform, broker, limits, spent);
-  return { budget, drainOf: (loop) => new Drain(loop, budget, platform) };
+  return { budget, createDrain: (loop) => new Drain(loop, budget, platform) };
 }
 
 class Drain {
@@ -105,7 +105,7 @@ class Drain {
   }
 
   /** Runs the loop until the drain is over. Returns true if the deadline interrupted its work. */
-  async run({ times, other = NO_OTHER_WORK, signal, onAbort, onStart }: DrainPlan): Promise<boolean> {
+  async run({ times, other = NO_WORK, signal, onAbort, onStart }: DrainPlan): Promise<boolean> {
     const [loop, budget, platform] = [this.#loop, this.#budget, this.#platform];
     const graceMs = (): number =>
       Math.max(0, Math.min(times.graceMs, budget.time.workEndsAt - platform.now()));
@@ -122,7 +122,7 @@ class Drain {
       onStart?.();
       let lateMs = await this.#untilWorkEnds(other, isOver);
       while (!isCutOff() && platform.now() < budget.time.workEndsAt) {
-        const until = other.staysUntil();
+        const until = other.keepAliveUntil();
         if (until === undefined) break;
         await loop.waitUntil(Math.min(until, budget.time.workEndsAt), () => isCutOff() || !isOver());
         lateMs = await this.#untilWorkEnds(other, isOver);
@@ -144,7 +144,7 @@ class Drain {
       return isOutOfTime;
     } finally {
       signal?.removeEventListener("abort", beginStop);
-      budget.requests.isSettled = true;
+      budget.requests.areVerdictsSent = true;
       budget.connections.close();
     }
   }
@@ -152,7 +152,7 @@ class Drain {
   /** Takes no more jobs, and waits for the handlers whose leases last. Returns true if the time ends first. */
   async #letHandlersFinish(signal: AbortSignal | undefined): Promise<boolean> {
     const loop = this.#loop;
-    const isDone = (): boolean => signal?.aborted === true || !this.#budget.queues.some(runsLeasedJob);
+    const isDone = (): boolean => signal?.aborted === true || !this.#budget.queues.some(isRunningLeasedJob);
     loop.beginStop(NEVER);
     await loop.waitUntil(this.#budget.time.workEndsAt, isDone);
     return !isDone();
@@ -184,6 +184,6 @@ function isDrained(queue: QueueState): boolean {
   return queue.stoppedTaking !== undefined && queue.holdsNoLease;
 }
 
-function runsLeasedJob({ calls }: QueueState): boolean {
+function isRunningLeasedJob({ calls }: QueueState): boolean {
   return calls.find(({ held }) => held.some(({ isOver }) => !isOver)) !== undefined;
 }

@@ -68,7 +68,7 @@ export type LoopEvent =
 export type EmitEvent = (event: LoopEvent, deliveries?: readonly Delivery[]) => void;
 
 /** Returns how events report a verdict. A job that waits has not failed, so it counts as released. */
-export function eventKind(verdict: Verdict): Verdict["kind"] {
+export function verdictName(verdict: Verdict): Verdict["kind"] {
   return verdict.kind === "retry" && (verdict.wait ?? verdict.keepsTurn) !== undefined
     ? "release"
     : verdict.kind;

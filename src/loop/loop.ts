@@ -47,10 +47,10 @@ const BLOCK_CHECK_MS = 10;
 const IDLE_BLOCK_CHECK_MS = 1_000;
 /** The most that rounding can change a time on a large clock, in milliseconds. */
 const CLOCK_ROUNDING_MS = 0.001;
-const CLOSE_WAIT_MS = 1_000;
+const CLOSE_TIMEOUT_MS = 1_000;
 
 /** How long each part of a stop may take, in milliseconds. */
-export interface StopTimes {
+export interface StopTimeouts {
   readonly graceMs: number;
   readonly abortWaitMs: number;
   readonly settleWaitMs: number;
@@ -211,7 +211,7 @@ export class Loop {
   #performActions(startedAt: number): void {
     const state = this.#state;
     state.eventLoop.noteBusy(startedAt);
-    state.noticeBlock(startedAt);
+    state.checkEventLoop(startedAt);
     let now = startedAt;
     let next = NEVER;
     let hasActed = false;
@@ -259,16 +259,16 @@ export class Loop {
   /** Lets the event loop send, receive and fire timers, then goes on. */
   #yield(now: number): void {
     const state = this.#state;
-    state.noticeBlock(now);
+    state.checkEventLoop(now);
     this.#stopTimer();
     this.#cancelYield = this.#platform.setTimer(0, () => {
       this.#cancelYield = undefined;
       const movedTo = this.#platform.now();
       // More handlers may have computed before this timer fired.
       state.eventLoop.noteSleep(now);
-      state.noticeBlock(movedTo);
+      state.checkEventLoop(movedTo);
       state.eventLoop.noteYield();
-      for (const { claimSize } of state.queues) claimSize.clockMoved(movedTo - now);
+      for (const { claimSize } of state.queues) claimSize.noteClockAdvance(movedTo - now);
       this.changed(movedTo);
     });
   }
@@ -286,7 +286,7 @@ export class Loop {
     this.#state.phase = graceMs > 0 ? "stopping" : "interrupting";
     for (const consumer of this.#consumers) {
       consumer.shortenBackoff();
-      consumer.giveUpCalls("unstarted");
+      consumer.giveUpHandlers("unstarted");
     }
     this.changed();
   }
@@ -298,7 +298,7 @@ export class Loop {
    *
    * This goes through the phases. `decide` knows what to release and to send in each of them.
    */
-  async stop(reason: WorkerStoppedError, times: StopTimes): Promise<void> {
+  async stop(reason: WorkerStoppedError, times: StopTimeouts): Promise<void> {
     const platform = this.#platform;
     let { overAt = NEVER } = times;
     const atMost = (ms: number) => Math.max(0, Math.min(ms, overAt - platform.now()));
@@ -321,12 +321,12 @@ export class Loop {
       // The time spent in abort listeners does not shorten the next waits.
       overAt += platform.now() - abortedAt;
       await wait(times.abortWaitMs, isDone);
-      for (const consumer of this.#consumers) consumer.giveUpCalls("all");
+      for (const consumer of this.#consumers) consumer.giveUpHandlers("all");
     }
     this.#state.phase = "flushing";
     this.changed();
     await wait(times.settleWaitMs, () => this.#state.queues.every((queue) => queue.canClose));
-    await settledWithin(platform, atMost(CLOSE_WAIT_MS), this.close());
+    await settledWithin(platform, atMost(CLOSE_TIMEOUT_MS), this.close());
   }
 
   protected async close(): Promise<void> {

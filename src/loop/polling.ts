@@ -40,18 +40,18 @@ export function nextPollMs(
 /** A delayed job is worth waiting for if it is due within this time, in milliseconds. */
 export const DUE_SOON_MS = 10_000;
 /** Brokers make the period of a rate a little longer. */
-const RATE_SLACK = 1.1;
+const RATE_PERIOD_MARGIN = 1.1;
 /** The gaps between polls that cost no request, and between those that do, in milliseconds. */
 const LOCAL_POLL_GAP_MS = 1_000;
 const REMOTE_POLL_GAP_MS = { least: 1_000, most: 5_000 } as const;
 
-type RateLimitState = Pick<QueueState, "options" | "dueInMs" | "hasBacklog" | "hadKeys" | "keyGapMs">;
+type RateLimitState = Pick<QueueState, "options" | "dueInMs" | "hasBacklog" | "hadKeys" | "keyIntervalMs">;
 
 /** True if the queue's last claim probably came back empty because of a rate limit. */
-export function isRateLimited({ options, dueInMs, hasBacklog, keyGapMs = 0 }: RateLimitState): boolean {
+export function isRateLimited({ options, dueInMs, hasBacklog, keyIntervalMs = 0 }: RateLimitState): boolean {
   const { rate, perKey } = options.settings.rules ?? {};
-  const periodMs = Math.max(rate?.perMs ?? 0, rateIntervalMs(perKey), keyGapMs);
-  return hasBacklog !== false && dueInMs < periodMs * RATE_SLACK;
+  const periodMs = Math.max(rate?.perMs ?? 0, rateIntervalMs(perKey), keyIntervalMs);
+  return hasBacklog !== false && dueInMs < periodMs * RATE_PERIOD_MARGIN;
 }
 
 /** Returns the time between two jobs of a key with this limit, in milliseconds. */
@@ -64,8 +64,8 @@ export function rateIntervalMs({ rate }: Pick<KeyLimit, "rate"> = {}): number {
  * have no keys spends no request on that question.
  */
 export function mayHaveKeyRate(queue: RateLimitState): boolean {
-  const { keyGapMs, hadKeys, hasBacklog, dueInMs } = queue;
-  const isUnknown = keyGapMs === undefined && hadKeys !== false && hasBacklog !== false;
+  const { keyIntervalMs, hadKeys, hasBacklog, dueInMs } = queue;
+  const isUnknown = keyIntervalMs === undefined && hadKeys !== false && hasBacklog !== false;
   return isUnknown && dueInMs > 0 && dueInMs < NEVER && !isRateLimited(queue);
 }
 
@@ -88,10 +88,10 @@ export function needsBacklogCheck(queue: QueueState): boolean {
  * @param withDelayed True if retries and delayed jobs are. Otherwise only rate-limited jobs are.
  */
 export function awaitedJobDueAt(queue: QueueState, withDelayed: boolean): number {
-  const { dueAt, dueInMs, retryAt, limits } = queue;
+  const { nextJobDueAt, dueInMs, retryAt, limits } = queue;
   const isLimited = isRateLimited(queue) || mayHaveKeyRate(queue);
-  if (!withDelayed) return isLimited ? dueAt : NEVER;
-  return Math.min(retryAt, isDueSoon(dueInMs, limits.leaseMs) || isLimited ? dueAt : NEVER);
+  if (!withDelayed) return isLimited ? nextJobDueAt : NEVER;
+  return Math.min(retryAt, isDueSoon(dueInMs, limits.leaseMs) || isLimited ? nextJobDueAt : NEVER);
 }
 
 /** True if a job that is due in this time is worth waiting for. */
@@ -112,7 +112,7 @@ export function pollGapMs(
 }
 
 /** Returns when a poll costs no extra request, because it takes the place of a renewal. */
-export function freePollAt({ can, leases }: QueueState, now: number): number {
+export function pollWithRenewalAt({ can, leases }: QueueState, now: number): number {
   if (!can.exchange) return NEVER;
   // Earlier than the renewal, even if the timer is late.
   const times = leases.map(({ renewAt, sentAt }) => sentAt + (renewAt - sentAt) * 0.95);

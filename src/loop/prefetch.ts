@@ -16,7 +16,7 @@ export const MAX_JOBS_PER_SLOT = 16;
 /** A batch doubles after this many full claims in a row. A single one can be a burst on a quiet queue. */
 export const FULL_CLAIMS_TO_GROW = 2;
 /** The weight of the newest job in the average. */
-const EMA_WEIGHT = 0.3;
+const SMOOTHING = 0.3;
 /** The least average that is calculated with, in milliseconds. Some jobs are too short to measure. */
 export const MIN_AVERAGE_MS = 0.5;
 
@@ -84,10 +84,6 @@ export class AutoPrefetch {
 }
 
 /** Returns the average after one more value. The newest counts for `weight`. */
-export function movingAverage(
-  average: number | undefined,
-  newest: number,
-  weight: number = EMA_WEIGHT,
-): number {
-  return average === undefined ? newest : average + weight * (newest - average);
+export function movingAverage(last: number | undefined, value: number, weight: number = SMOOTHING): number {
+  return last === undefined ? value : last + weight * (value - last);
 }

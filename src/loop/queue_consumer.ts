@@ -20,7 +20,7 @@ import { limitsRunning } from "../port/rules.ts";
 import { asError, brokerBackoffMs } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { type Action, decide, type PlannedClaim } from "./decide.ts";
-import { type EmitEvent, eventKind, type LoopEvent } from "./events.ts";
+import { type EmitEvent, type LoopEvent, verdictName } from "./events.ts";
 import { giveTimeSlice, requestIsolation } from "./last_chances.ts";
 import { RELEASE_SHARE } from "./lease_times.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
@@ -57,7 +57,7 @@ const MAX_STOP_BACKOFF_MS = 1_000;
 const TIMEOUT_GRACE_MS = 2_000;
 
 /** After a paired claim, the next one is delayed by two round trips and this many milliseconds. */
-const LATE_CLAIM_MS = 25;
+const DEFERRED_CLAIM_MS = 25;
 
 interface QueueConsumerDeps<Call extends HandlerCall> {
   readonly platform: Platform;
@@ -77,7 +77,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   readonly state: QueueState<Call>;
   readonly #runner: Runner<Call>;
   readonly #deps: QueueConsumerDeps<Call>;
-  readonly #leaseIds: NumberedIds;
+  readonly #leaseIdGenerator: NumberedIds;
   /** True if the last claim was a repeat and brought no job. The queue may have jobs all the same. */
   #wasResendEmpty = false;
   /** Ends the wait of a claim at the broker. */
@@ -87,7 +87,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     this.#deps = deps;
     this.state = deps.state;
     this.#runner = deps.runner;
-    this.#leaseIds = new NumberedIds(deps.leasePrefix + deps.platform.randomId());
+    this.#leaseIdGenerator = new NumberedIds(deps.leasePrefix + deps.platform.randomId());
   }
 
   /** Returns the time after the action, which may have run a handler. */
@@ -105,7 +105,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
         this.#timeOut(action.call, now);
         break;
       case "interrupt":
-        this.#interrupt(action.expiring, now);
+        this.#interruptHandlers(action.expiring, now);
         break;
       case "release":
         if (action.areStuck) state.noteLackOfSlots(action.jobs.length);
@@ -162,7 +162,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const action = decide(state, now, AT_ONCE);
     if (action.kind !== "send" || action.claim === undefined) return false;
     pair(() => this.perform(action, now));
-    state.lateClaimAt = now + LATE_CLAIM_MS + 2 * (state.claimSize.roundTripMs ?? 0);
+    state.deferredClaimAt = now + DEFERRED_CLAIM_MS + 2 * (state.claimSize.roundTripMs ?? 0);
     state.expectsWake = true;
     if (leading) leading.followedBy = state.name;
     return true;
@@ -190,12 +190,12 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Aborts the handlers for lack of requests. Gives up those that ignore it, before their lease expires. */
-  #interrupt(expiring: Lease | undefined, now: number): void {
+  #interruptHandlers(expiring: Lease | undefined, now: number): void {
     this.abortAll(new OutOfBudgetError("requests"));
     if (expiring === undefined) return;
     const giveBackAt = expiring.sentAt + this.state.limits.leaseMs * RELEASE_SHARE;
     expiring.renewAt = now < giveBackAt ? giveBackAt : NEVER;
-    if (now >= giveBackAt) this.giveUpCalls("all");
+    if (now >= giveBackAt) this.giveUpHandlers("all");
   }
 
   /** Aborts the signals of all running handlers. */
@@ -205,7 +205,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Stops waiting for all calls, or only for those that have not reached their handler. */
-  giveUpCalls(which: "all" | "unstarted"): void {
+  giveUpHandlers(which: "all" | "unstarted"): void {
     const now = this.#deps.platform.now();
     for (const call of this.state.calls.all())
       if (which === "all" || !call.hasStarted) this.#runner.giveUp(call, undefined, now);
@@ -244,7 +244,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
 
   /** Gives a new claim its lease id. A repeated claim keeps the id that it has. */
   #withLeaseId(claim: PlannedClaim): Claim {
-    return "leaseId" in claim ? claim : { ...claim, leaseId: this.#leaseIds.next() };
+    return "leaseId" in claim ? claim : { ...claim, leaseId: this.#leaseIdGenerator.next() };
   }
 
   /** Sends one request. Its reply goes to `#onReply`, its failure to `#onFailure`. */
@@ -318,7 +318,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     state.forgetJob(job);
     if (job.isCancelled) return;
     if (!job.traits.emitsNoEvents)
-      this.#deps.emit({ type: "settled", queue: state.name, jobId, leaseId, verdict: eventKind(verdict) });
+      this.#deps.emit({ type: "settled", queue: state.name, jobId, leaseId, verdict: verdictName(verdict) });
     this.#pollTargetQueues(verdict, request);
     this.#runner.onJobGone?.(job, verdict, reply);
     // This job now blocks its key. A claim finds out if the reason for that has ended meanwhile.
@@ -375,7 +375,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     };
     emit(event, deliveries);
 
-    if (got > 0 && state.waiting.length === 0) state.beginBatch(now);
+    if (got > 0 && state.waiting.length === 0) state.beginBatchWait(now);
     const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, now, traits) : [];
     if (this.#runner.admit === undefined) for (const job of jobs) state.addWaiting(job);
     const againInMs = this.#runner.admit?.(jobs, reply, now) ?? NEVER;
@@ -388,7 +388,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const isCutShort = got > 0 && got < max && nextDueMs === 0;
     if (!isUnclear && !isCutShort) state.claimSize.noteClaim(max, got, slots);
     state.dueInMs = Math.min(nextDueMs ?? NEVER, againInMs);
-    state.dueAt = now + state.dueInMs;
+    state.nextJobDueAt = now + state.dueInMs;
     state.wasEmpty = got === 0;
     if (got > 0) state.hasBacklog = undefined;
     if (got > 0) state.worker.resumeEmptyQueues();
@@ -410,7 +410,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     state.emptyPolls += 1;
     if (budget !== undefined) {
       state.foundEmpty = got === 0;
-      const dueAt = nextDueMs === 0 ? NEVER : state.dueAt + DUE_MARGIN_MS;
+      const dueAt = nextDueMs === 0 ? NEVER : state.nextJobDueAt + DUE_MARGIN_MS;
       const isNeedless = state.isWatched && nextDueMs !== 0;
       state.pollAt = Math.min(dueAt, isNeedless ? NEVER : budget.nextPollAt(state, state.emptyPolls, now));
       return;

@@ -67,7 +67,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   lastChances: HeldJob[] = [];
   readonly calls = new Chain<Call>();
   /** The starting times of all calls, added up. */
-  #startedAtSum = 0;
+  #sumOfStartTimes = 0;
   /** Verdicts to send, oldest first. */
   verdicts: OutgoingVerdict[] = [];
   /** Running jobs with work to save, and by when to send it. Usually an earlier request takes it along. */
@@ -116,7 +116,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
    * Set by `QueueConsumer.claimPaired`, whose claim has probably emptied the queue. Until this time
    * verdicts take no claim along, so that the next enqueue can save one.
    */
-  lateClaimAt = NEVER;
+  deferredClaimAt = NEVER;
   /** True until the broker has reported the work of that enqueue. */
   expectsWake = false;
   /** The number of last chances that were released, to be claimed again with nothing beside them. */
@@ -134,7 +134,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** The same, but it stays true while a poll is in flight. */
   wasEmpty = false;
   /** When the next job is due, as far as the last claim could tell. */
-  dueAt = NEVER;
+  nextJobDueAt = NEVER;
   /** Milliseconds from the last claim until the next job is due. */
   dueInMs = NEVER;
   /** Whether jobs are ready although claims bring none. Undefined if the broker was not asked. */
@@ -142,7 +142,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** Whether a job with a key has come. Undefined before the first job. */
   hadKeys: boolean | undefined;
   /** The longest interval among the rates of single keys. Undefined until the broker has replied. */
-  keyGapMs: number | undefined;
+  keyIntervalMs: number | undefined;
   /** Why the drain takes no more jobs of this queue. Undefined while it does. */
   stoppedTaking: BudgetEnd | "empty" | undefined;
   /** True if the broker refused the worker. Nothing is sent any more. */
@@ -232,8 +232,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   }
 
   /** How long the running handlers have been running, added up. */
-  runningForMs(now: number): number {
-    return this.calls.size * now - this.#startedAtSum;
+  totalRunningMs(now: number): number {
+    return this.calls.size * now - this.#sumOfStartTimes;
   }
 
   /** How long the oldest running handler has been running. */
@@ -267,8 +267,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     return isQuiet && this.wasEmpty && this.pollAt !== AT_ONCE;
   }
 
-  /** Moves the next poll of a resting queue. The caller has to mind `dueAt`. */
-  movePoll(at: number): void {
+  /** Moves the next poll of a resting queue. The caller has to mind `nextJobDueAt`. */
+  setNextPoll(at: number): void {
     this.pollAt = at;
   }
 
@@ -291,14 +291,14 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Returns `Budget.roomToClaim` for one job at this time. */
-  roomAt(at: number): number | BudgetEnd | undefined {
+  roomToClaimAt(at: number): number | BudgetEnd | undefined {
     const room = this.worker.budget?.roomToClaim(this, 1, at);
     return room === "renewLimits" ? 0 : room;
   }
 
-  /** See `Budget.noteCallEnd`. */
+  /** See `Budget.onHandlerEnd`. */
   chargeCall(call: Call, wasRefused: boolean, cutShort?: Interruption): string | undefined {
-    return this.worker.budget?.noteCallEnd(this, call, wasRefused, cutShort);
+    return this.worker.budget?.onHandlerEnd(this, call, wasRefused, cutShort);
   }
 
   /** Makes the drain claim and start no more jobs of this queue. */
@@ -386,7 +386,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   }
 
   /** Begins the wait for a full batch. */
-  beginBatch(now: number): void {
+  beginBatchWait(now: number): void {
     const { batchWaitMs } = this.options;
     if (batchWaitMs > 0)
       this.batchWaitsUntil = now + Math.min(batchWaitMs, this.worker.budget?.maxBatchWaitMs(now) ?? NEVER);
@@ -414,13 +414,13 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   addCall(call: Call): void {
     const { timeoutMs = NEVER } = this.options;
     this.removeWaiting(call.held);
-    this.beginBatch(call.startedAt);
+    this.beginBatchWait(call.startedAt);
     this.calls.add(call);
-    this.#startedAtSum += call.startedAt;
+    this.#sumOfStartTimes += call.startedAt;
     call.timeoutAt = call.startedAt + timeoutMs;
     if (timeoutMs !== NEVER && this.worker.isDrain) call.clock = new WaitClock();
     this.noteDeadline(call.timeoutAt);
-    this.worker.budget?.noteCallStart(this, call);
+    this.worker.budget?.onHandlerStart(this, call);
   }
 
   /** Call right before a handler is called with the job. */
@@ -444,7 +444,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     call.isOver = true;
     this.calls.delete(call);
     // Starts from 0 again when nothing runs, so that rounding errors do not add up.
-    this.#startedAtSum = this.calls.size === 0 ? 0 : this.#startedAtSum - call.startedAt;
+    this.#sumOfStartTimes = this.calls.size === 0 ? 0 : this.#sumOfStartTimes - call.startedAt;
   }
 
   addVerdict(job: HeldJob, verdict: Verdict, now: number, otherwise?: Verdict): void {
@@ -528,7 +528,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
    * Call when the event loop was blocked. Requests get that time back, because their replies could not be
    * read. If the broker may still hold an expired lease, it is asked before the lease is given up.
    */
-  noteBlock(ms: number, now: number): void {
+  noteEventLoopLag(ms: number, now: number): void {
     this.nextDeadlineAt = AT_ONCE;
     for (const request of this.requests) request.deadline += ms;
     for (const lease of this.leases) lease.blockedMs = Math.max(lease.blockedMs, ms);

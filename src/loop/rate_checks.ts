@@ -47,7 +47,7 @@ export class RateChecks {
     const limits = await this.#queueIfAffordable(queue)
       ?.limitedKeys?.()
       .catch(() => []);
-    queue.keyGapMs = Math.max(0, ...(limits ?? []).map(rateIntervalMs));
+    queue.keyIntervalMs = Math.max(0, ...(limits ?? []).map(rateIntervalMs));
     this.#loop.changed();
   }
 

@@ -15,7 +15,7 @@ const MAX_VERDICTS = 1_000;
 /** The most characters of results, new jobs and saved texts in one request. A single job may have more. */
 const MAX_PAYLOAD_SIZE = 500_000;
 /** The shortest time between two renewals that travel with saves, in milliseconds. Each costs commands. */
-const CANCEL_CHECK_MS = 250;
+const CANCEL_POLL_GAP_MS = 250;
 
 const NO_SAVES: readonly OutgoingSave[] = [];
 
@@ -74,7 +74,7 @@ export function renewWithSaves(queue: QueueState, saves: readonly OutgoingSave[]
   for (const { job } of saves) {
     const lease = queue.leases.find(({ id }) => id === job.delivery.leaseId);
     if (lease === undefined || lease.isRenewing || !job.awaitsSave) continue;
-    if (now - lease.sentAt >= CANCEL_CHECK_MS) lease.renewAt = now;
+    if (now - lease.sentAt >= CANCEL_POLL_GAP_MS) lease.renewAt = now;
   }
 }
 
@@ -117,7 +117,7 @@ export function addRequest(queue: QueueState, request: Request): void {
 export function beginClaim(queue: QueueState, claim: Claim, sentAt: number): void {
   queue.unansweredClaim = claim;
   queue.pollAt = NEVER;
-  queue.lateClaimAt = NEVER;
+  queue.deferredClaimAt = NEVER;
   queue.expectsWake = false;
   queue.lackedSlots = false;
   queue.jobsToReclaim = queue.jobsToReclaim ? undefined : 0;

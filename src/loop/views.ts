@@ -61,15 +61,16 @@ export const CallView: new (held: readonly JobView[], startedAt: number) => Call
 
 // --- state ---
 
-type QueueGetter = "options" | "limits" | "can" | "upkeep" | "canAfford" | "roomAt";
-type UnstartedVerb = "addWaiting" | "skip" | "release" | "stopTaking";
-type CallVerb = "addCall" | "markStarted" | "saveBy" | "dropSave" | "removeCall" | "chargeCall";
-type EndVerb = "addVerdict" | "setAck" | "setPendingEnd" | "markNeedsPerson" | "forgetJob";
-type WatchVerb = "setWatched" | "takeWake" | "pollNow" | "movePoll" | "wake" | "checkForCancel";
-type UpkeepVerb = "noteUpkeep" | "beginSideRequest" | "endSideRequest";
+type QueueGetter = "options" | "limits" | "can" | "upkeep" | "canAfford" | "roomToClaimAt";
+type WaitingJobMethod = "addWaiting" | "skip" | "release" | "stopTaking";
+type RunningJobMethod = "addCall" | "markStarted" | "saveBy" | "dropSave" | "removeCall" | "chargeCall";
+type VerdictMethod = "addVerdict" | "setAck" | "setPendingEnd" | "markNeedsPerson" | "forgetJob";
+type PollingMethod = "setWatched" | "takeWake" | "pollNow" | "setNextPoll" | "wake" | "checkForCancel";
+type UpkeepMethod = "noteUpkeep" | "beginSideRequest" | "endSideRequest";
+type QueueMethod = WaitingJobMethod | RunningJobMethod | VerdictMethod | PollingMethod | UpkeepMethod;
 
 export interface QueueView<Call extends CallView = CallView>
-  extends View<QueueState<Call>, QueueGetter | UnstartedVerb | CallVerb | EndVerb | WatchVerb | UpkeepVerb> {
+  extends View<QueueState<Call>, QueueGetter | QueueMethod> {
   readonly worker: WorkerView;
   readonly claimSize: View<ClaimSize, "noteJobTime">;
   readonly leases: readonly Readonly<Lease>[];
@@ -80,24 +81,25 @@ export interface QueueView<Call extends CallView = CallView>
   readonly requests: readonly RequestView[];
 }
 
-type WorkerVerb = "pollAgain" | "onUnopened" | "handlerReturnedAfter" | "takeBlockedMs";
+type WorkerMethod = "pollAgain" | "onWorkInUnopened" | "handlerReturnedAfter" | "takeBlockedMs";
 
 export interface WorkerView
-  extends View<WorkerState<QueueState>, "inEmptyContext" | "runDetached" | WorkerVerb> {
+  extends View<WorkerState<QueueState>, "inEmptyContext" | "runDetached" | WorkerMethod> {
   readonly queues: readonly QueueView[];
 }
 
 // --- a drain's budget ---
 
 type BudgetGetter = "refusesStep" | "hasRoomForQueue" | "nextMemo";
-type BudgetVerb = "recallMemo" | "opened" | "noteError" | "countStep";
-type ReserveVerb = "putAside" | "freeSetAside" | "withSetAside" | "reserveForUpkeep" | "upkeepLock";
-type FetchVerb = "untilFetchFits" | "takeFetch" | "countRedirect" | "noteLimitHit" | "close";
+type BudgetMethod = "setFallbackMemo" | "noteQueuesOpened" | "noteError" | "countStep";
+type ReserveMethod = "putAside" | "freeSetAside" | "withSetAside" | "reserveForUpkeep" | "upkeepLock";
+type FetchBudgetMethod = "untilFetchFits" | "takeFetch" | "countRedirect" | "noteLimitHit" | "close";
 
 /** The methods of `Budget` take a `QueueState`, so only the loop can call them. */
-export interface BudgetView extends View<DrainBudget, BudgetGetter | BudgetVerb | keyof Budget<QueueState>> {
+export interface BudgetView
+  extends View<DrainBudget, BudgetGetter | BudgetMethod | keyof Budget<QueueState>> {
   readonly time: View<TimeBudget, "beginOpening">;
-  readonly requests: View<RequestBudget, "has" | "keptForLeases" | ReserveVerb | FetchVerb>;
+  readonly requests: View<RequestBudget, "has" | "keptForLeases" | ReserveMethod | FetchBudgetMethod>;
   readonly connections: View<Connections, "run" | "onAborted">;
   readonly waiting: View<WaitPolicy, "waitsForDelay" | "countPoll">;
   readonly costsOf: (queue: QueueView) => View<JobCosts>;

@@ -4,12 +4,12 @@
  * @module
  */
 import type { InContext } from "../platform.ts";
-import { BlockWatch, MAX_TICK_MS } from "./block_watch.ts";
+import { EventLoopWatch, MAX_TICK_MS } from "./block_watch.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
 import type { Budget } from "./budget/questions.ts";
 
 /** The part of `QueueState` that its worker needs. */
-interface QueueSummary {
+interface QueueOfWorker {
   readonly name: string;
   readonly calls: { readonly size: number };
   readonly heldCount: number;
@@ -18,10 +18,10 @@ interface QueueSummary {
   readonly holdsNoLease: boolean;
   stoppedTaking: BudgetEnd | "empty" | undefined;
   pollNow(): void;
-  noteBlock(ms: number, now: number): void;
+  noteEventLoopLag(ms: number, now: number): void;
 }
 
-export class WorkerState<Queue extends QueueSummary> {
+export class WorkerState<Queue extends QueueOfWorker> {
   readonly queues: Queue[] = [];
   readonly budget: Budget<Queue> | undefined;
   /**
@@ -41,12 +41,12 @@ export class WorkerState<Queue extends QueueSummary> {
   /** Calls the app's other functions in it, if the platform can enter it at once. */
   readonly runDetached = <T>(run: () => T): T =>
     this.inEmptyContext?.(() => true) === true ? (this.inEmptyContext(run) as T) : run();
-  readonly eventLoop = new BlockWatch();
+  readonly eventLoop = new EventLoopWatch();
   /** How long the event loop was blocked, if no event has reported it yet. */
   #blockedMs = 0;
   /** True if the last handler that was called kept the event loop busy for long. */
-  isComputing = false;
-  #onUnopened: ((queueName: string) => void) | undefined;
+  isCpuBound = false;
+  #onWorkInUnopened: ((queueName: string) => void) | undefined;
 
   constructor(budget?: Budget<Queue>, inEmptyContext?: InContext) {
     this.budget = budget;
@@ -61,17 +61,17 @@ export class WorkerState<Queue extends QueueSummary> {
    * Call after code that may have blocked the event loop. Requests and leases that ran out meanwhile get
    * another chance.
    */
-  noticeBlock(now: number): void {
+  checkEventLoop(now: number): void {
     const ms = this.eventLoop.takeBlockedMs(now);
     if (ms === undefined) return;
     // If no handler runs, the whole machine was paused.
     if (this.running > 0) this.#blockedMs = Math.max(this.#blockedMs, ms);
-    for (const queue of this.queues) queue.noteBlock(ms, now);
+    for (const queue of this.queues) queue.noteEventLoopLag(ms, now);
   }
 
   /** Returns the longest block of the event loop since the last call, in milliseconds. */
   takeBlockedMs(now: number): number {
-    this.noticeBlock(now);
+    this.checkEventLoop(now);
     const ms = this.#blockedMs;
     this.#blockedMs = 0;
     return ms;
@@ -79,18 +79,18 @@ export class WorkerState<Queue extends QueueSummary> {
 
   /** Call with the time that a handler took to hand control back. */
   handlerReturnedAfter(ms: number): void {
-    this.isComputing = ms >= MAX_TICK_MS;
+    this.isCpuBound = ms >= MAX_TICK_MS;
   }
 
   /** Has `listener` called when a queue that is not open has new jobs. */
-  onUnopened(listener: (queueName: string) => void): void {
-    this.#onUnopened = listener;
+  onWorkInUnopened(listener: (queueName: string) => void): void {
+    this.#onWorkInUnopened = listener;
   }
 
   /** Polls a queue again. Call when a job of this worker has enqueued others there. */
   pollAgain(queueName: string): void {
     const queue = this.queues.find(({ name }) => name === queueName);
-    if (queue === undefined) return this.#onUnopened?.(queueName);
+    if (queue === undefined) return this.#onWorkInUnopened?.(queueName);
     if (queue.stoppedTaking === "empty") queue.stoppedTaking = undefined;
     queue.pollNow();
   }

@@ -10,7 +10,7 @@
 import type { BrokerQueue, HistoryWrite } from "../broker.ts";
 import type { DrainEnd } from "../job/running/job_budget.ts";
 import type { LogSink } from "../log.ts";
-import { eventKind } from "../loop/events.ts";
+import { verdictName } from "../loop/events.ts";
 import type { BudgetView, QueueView, RequestView } from "../loop/views.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
@@ -109,7 +109,7 @@ export class HistoryRecorder {
     if (isNewPeriod) this.#periodEndsAt = now + PERIOD_MS;
     this.#notesInPeriod = isNewPeriod ? 1 : this.#notesInPeriod + 1;
     if (state.unfinishedJobs > 0) return this.#send(null, now);
-    const end = state.stoppedTaking ?? (claim ? "empty" : state.roomAt(now));
+    const end = state.stoppedTaking ?? (claim ? "empty" : state.roomToClaimAt(now));
     return this.#send(typeof end === "string" ? end : "empty", now);
   }
 
@@ -192,7 +192,7 @@ export class HistoryRecorder {
     for (const { verdicts, claim } of this.#deps.state.requests) {
       if (claim !== undefined) counters.claims += 1;
       for (const { job, verdict } of verdicts)
-        if (!job.traits.emitsNoEvents) counters[COUNTED[eventKind(verdict)]] += 1;
+        if (!job.traits.emitsNoEvents) counters[COUNTED[verdictName(verdict)]] += 1;
     }
     return counters;
   }

@@ -77,7 +77,7 @@ export class SharedPolls {
   #plan(polled: PolledQueue, surveyAt: number, dueAt: number): void {
     const { state } = polled;
     polled.surveyAt = surveyAt;
-    state.movePoll(Math.min(surveyAt + MAX_WAIT_MS, Math.min(dueAt, state.dueAt) + DUE_MARGIN_MS));
+    state.setNextPoll(Math.min(surveyAt + MAX_WAIT_MS, Math.min(dueAt, state.nextJobDueAt) + DUE_MARGIN_MS));
     this.#wakeAt(surveyAt);
   }
 

@@ -15,12 +15,12 @@
 import type { EarlierJobStats } from "../claim_size.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall } from "../records.ts";
-import { fromMemo, type Memo, rotationIn, toMemo, withRotation } from "./memo.ts";
+import { fromMemo, type Memo, queueOrderIn, toMemo, withQueueOrder } from "./memo.ts";
 import { hasOutlier, joinPeaks, NO_PEAK, type Peak } from "./peak.ts";
 import type { CallCost, DrainLimits } from "./planning.ts";
 
 /** The weight of the newest job in the average. */
-const EMA_WEIGHT = 0.3;
+const SMOOTHING = 0.3;
 /** The range of hidden requests per job that is assumed, and the share of them that the next drain keeps. */
 const HIDDEN_REQUESTS = { least: 0.1, most: 16, kept: 0.98 } as const;
 /**
@@ -53,7 +53,7 @@ export class JobCosts {
   #largestBatch = 2;
   #expectedRequests = 0;
   readonly #limits: DrainLimits;
-  readonly #rotation: number[] | undefined;
+  readonly #queueOrder: number[] | undefined;
   /** The moving average of a job's requests in this drain. Undefined before the first has ended. */
   #averageRequests: number | undefined;
   /** The costliest calls that have ended in this drain, and in earlier ones. */
@@ -65,7 +65,7 @@ export class JobCosts {
   constructor(memo: string | undefined, limits: DrainLimits) {
     this.#limits = limits;
     this.earlier = fromMemo(memo);
-    this.#rotation = rotationIn(memo);
+    this.#queueOrder = queueOrderIn(memo);
     const { peak = { ms: 0, requests: 0 }, second = peak } = this.earlier ?? {};
     this.#earlierPeak = { ms: [peak.ms, second.ms], requests: [peak.requests, second.requests] };
     const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN_REQUESTS.kept;
@@ -88,7 +88,7 @@ export class JobCosts {
   /** Returns the cost of the costliest recent call, leaving out a lone extreme job. */
   #costliest({ options }: QueueState, unit: "ms" | "requests", running: Peak = NO_PEAK): number {
     const peak = joinPeaks(joinPeaks(this.#peak[unit], this.#earlierPeak[unit]), running);
-    const canCompare = options.batchSize === 1 && this.#knownJobs >= MIN_JOBS_FOR_OUTLIER;
+    const canCompare = options.batchSize === 1 && this.#sampleSize >= MIN_JOBS_FOR_OUTLIER;
     const limit = unit === "ms" ? this.#limits.maxMs : this.#limits.maxRequests;
     return canCompare && hasOutlier(peak, limit) ? peak[1] : peak[0];
   }
@@ -114,7 +114,7 @@ export class JobCosts {
     const { maxRequests } = this.#limits;
     let peak = Math.max(this.#expectedRequests, Math.round(this.#costliest(queue, "requests")));
     for (const { requests } of queue.calls.all()) peak = Math.max(peak, requests);
-    const known = this.#knownJobs;
+    const known = this.#sampleSize;
     // A handler that has never made a request needs no guess.
     const doubt = peak === 0 && known > 0 ? 0 : 1 - known / REQUEST_GUESS.jobs;
     const guess = Math.floor(Math.min(maxGuess, maxRequests * REQUEST_GUESS.share) * doubt);
@@ -143,7 +143,7 @@ export class JobCosts {
     return sum;
   }
 
-  get #knownJobs(): number {
+  get #sampleSize(): number {
     return this.finishedJobs + (this.earlier?.peak?.jobs ?? 0);
   }
 
@@ -152,7 +152,7 @@ export class JobCosts {
     const each = requests / held.length;
     const known = this.#averageRequests ?? each;
     // If a job needs more requests than those before it, plan with its full number.
-    this.#averageRequests = Math.max(each, known + EMA_WEIGHT * (each - known));
+    this.#averageRequests = Math.max(each, known + SMOOTHING * (each - known));
     this.#peak.ms = joinPeaks(this.#peak.ms, [ms, 0]);
     this.#peak.requests = joinPeaks(this.#peak.requests, [requests, 0]);
     this.#peakPerJob.ms = Math.max(this.#peakPerJob.ms, ms / held.length);
@@ -188,14 +188,14 @@ export class JobCosts {
       return joinPeaks(this.#peak[unit], [kept(most, limit), kept(second, limit)]);
     };
     const [ms, requests] = [next("ms", maxMs), next("requests", maxRequests)];
-    const jobs = Math.min(REQUEST_GUESS.earlierJobs, this.#knownJobs);
+    const jobs = Math.min(REQUEST_GUESS.earlierJobs, this.#sampleSize);
     const peak = { ms: ms[0], requests: requests[0], jobs };
     const hasLone = hasOutlier(ms, maxMs) || hasOutlier(requests, maxRequests);
     const second = hasLone ? { ms: ms[1], requests: requests[1] } : undefined;
     const hiddenPerJob = declared === undefined ? this.hiddenPerJob : 0;
-    return withRotation(
+    return withQueueOrder(
       toMemo({ ...measured, requestsPerJob, hiddenPerJob, needsWholeBudget, peak, second }),
-      this.#rotation,
+      this.#queueOrder,
     );
   }
 }

@@ -19,7 +19,7 @@ export interface Memo extends EarlierJobStats {
 
 const MEMO_PATTERN =
   /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?$/;
-const ROTATION_PATTERN = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
+const QUEUE_ORDER = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
 
 /** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
 export function toMemo(memo: Memo): string {
@@ -34,7 +34,7 @@ export function toMemo(memo: Memo): string {
 
 /** Reads a memo. Returns undefined if there is none or if it has another form. */
 export function fromMemo(memo = ""): Memo | undefined {
-  const match = MEMO_PATTERN.exec(memo.replace(ROTATION_PATTERN, ""));
+  const match = MEMO_PATTERN.exec(memo.replace(QUEUE_ORDER, ""));
   if (match === null) return undefined;
   const [averageMs, prefetch, requestsPerJob] = match.slice(1).map(Number) as [number, number, number];
   if (prefetch < 1) return undefined;
@@ -52,11 +52,11 @@ export function fromMemo(memo = ""): Memo | undefined {
 }
 
 /** Returns the indexes of the queues that the next drain begins with. */
-export function rotationIn(memo = ""): number[] | undefined {
-  return ROTATION_PATTERN.exec(memo)?.[1]?.split(",").map(Number);
+export function queueOrderIn(memo = ""): number[] | undefined {
+  return QUEUE_ORDER.exec(memo)?.[1]?.split(",").map(Number);
 }
 
-/** Returns a memo with this rotation in it. */
-export function withRotation(memo: string, rotation: readonly number[] | undefined): string {
-  return rotation === undefined ? memo : `${memo.replace(ROTATION_PATTERN, "")} turn=${rotation}`.trim();
+/** Returns a memo with this order in it. */
+export function withQueueOrder(memo: string, order: readonly number[] | undefined): string {
+  return order === undefined ? memo : `${memo.replace(QUEUE_ORDER, "")} turn=${order}`.trim();
 }

@@ -94,13 +94,13 @@ export interface Spending {
 /**
  * The share of a drain's time that is usually kept back, and the most that this comes to, in milliseconds.
  */
-const RESERVE_SHARE = 0.1;
+const TIME_RESERVE_SHARE = 0.1;
 const MAX_RESERVE_MS = 2_000;
 /**
  * On a slow link, this keeps back the time of two requests, because one may be in flight at the end. Each is
  * planned with 1.5 times the slowest so far. Together they get at most half of the drain.
  */
-const RESERVE_REQUESTS = 2 * 1.5;
+const RESERVED_TRIPS = 2 * 1.5;
 const MAX_RESERVE_SHARE = 0.5;
 
 /**
@@ -126,8 +126,8 @@ export function requestTimeMs(slowestMs: number | undefined, openedInMs: number,
 
 /** Returns the time to keep back for the last verdicts, in milliseconds. */
 export function reservedMs(maxMs: number, requestMs: number): number {
-  const usualMs = Math.min(MAX_RESERVE_MS, maxMs * RESERVE_SHARE);
-  const slowMs = Math.min(RESERVE_REQUESTS * requestMs, maxMs * MAX_RESERVE_SHARE);
+  const usualMs = Math.min(MAX_RESERVE_MS, maxMs * TIME_RESERVE_SHARE);
+  const slowMs = Math.min(RESERVED_TRIPS * requestMs, maxMs * MAX_RESERVE_SHARE);
   return maxMs === Number.POSITIVE_INFINITY ? 0 : Math.max(usualMs, slowMs);
 }
 
@@ -135,7 +135,7 @@ export function reservedMs(maxMs: number, requestMs: number): number {
  * The requests to keep back for each queue with jobs in hand. The broker may fail, or have forgotten its
  * script. A renewal may take the second of these.
  */
-export const VERDICT_REQUESTS = 2;
+export const REQUESTS_FOR_VERDICTS = 2;
 
 /**
  * Returns how many late renewals to plan for a lease: enough for one more lease, and twice the time of a job.
@@ -144,7 +144,7 @@ export const VERDICT_REQUESTS = 2;
  * @param jobMs How long its jobs usually take, or have already taken.
  * @param leftMs The time that the drain has left.
  */
-export function renewalsFor(leaseMs: number, ageMs: number, jobMs: number, leftMs: number): number {
+export function renewalsToPlan(leaseMs: number, ageMs: number, jobMs: number, leftMs: number): number {
   return Math.floor((ageMs + Math.min(leaseMs + 2 * jobMs, leftMs)) / (leaseMs * LATE_RENEWAL_SHARE));
 }
 

@@ -65,14 +65,14 @@ export interface Budget<Queue> {
   noteUsedUp(queue: Queue, why: BudgetEnd, now: number): void;
   /** Call when a claim has returned. */
   noteClaim(queue: Queue, deliveries: readonly Delivery[]): void;
-  noteCallStart(queue: Queue, call: HandlerCall): void;
+  onHandlerStart(queue: Queue, call: HandlerCall): void;
   /**
    * Call when a handler call has ended. If a whole budget was too small for it, returns the error that
    * costs its jobs an attempt.
    *
    * @param wasRefused True if the budget refused it a request or a step.
    */
-  noteCallEnd(queue: Queue, call: HandlerCall, wasRefused: boolean, cut?: Interruption): string | undefined;
+  onHandlerEnd(queue: Queue, call: HandlerCall, wasRefused: boolean, cut?: Interruption): string | undefined;
 }
 
 /** Describes a call that the end of the budget interrupted before it had saved any work. */

@@ -34,7 +34,7 @@ const MAX_REFUSALS = 3;
 
 export class RenewedLimits {
   /** The jobs that were claimed before the last renewal. */
-  earlierJobs = 0;
+  jobsBeforeRenewal = 0;
   /** True while the drain waits for a renewal that it has asked for. */
   awaitsRenewal = false;
   readonly #host: LimitRenewal;
@@ -90,7 +90,7 @@ export class RenewedLimits {
   }
 
   /** Asks for a renewal. Resolves when it has come. */
-  requestRenewal(): Promise<void> {
+  askHost(): Promise<void> {
     this.awaitsRenewal = true;
     return this.#host.renew();
   }
@@ -102,12 +102,12 @@ export class RenewedLimits {
   noteRenewal(queues: readonly QueueState[], costsOf: (queue: QueueState) => JobCosts): void {
     this.#usedRequests = 0;
     this.awaitsRenewal = false;
-    this.earlierJobs = 0;
+    this.jobsBeforeRenewal = 0;
     this.#hasSpent = false;
     this.#isRefused = false;
     for (const queue of queues) {
       const costs = costsOf(queue);
-      this.earlierJobs += queue.takenJobs;
+      this.jobsBeforeRenewal += queue.takenJobs;
       for (const { held } of queue.calls.all()) this.reserve(costs.hiddenPerJob * held.length);
       if (queue.stoppedTaking === "requests") costs.needsWholeBudget = false;
       if (queue.stoppedTaking === "requests" || queue.stoppedTaking === "jobs")

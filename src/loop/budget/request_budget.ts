@@ -11,15 +11,15 @@ import { TOLERATED_OUTAGE_MS } from "../outage.ts";
 import type { QueueState } from "../queue_state.ts";
 import { NEVER } from "../times.ts";
 import type { JobCosts } from "./job_costs.ts";
-import { type DrainLimits, renewalsFor, VERDICT_REQUESTS } from "./planning.ts";
+import { type DrainLimits, REQUESTS_FOR_VERDICTS, renewalsToPlan } from "./planning.ts";
 import type { RequestKind } from "./questions.ts";
 import { RenewedLimits, type RenewingPlatform } from "./renewed_limits.ts";
 import type { TimeBudget } from "./time_budget.ts";
 
 /** The share of the requests that upkeep may use, so that jobs get to run. */
-const UPKEEP_SHARE = 0.5;
+const MAX_UPKEEP_SHARE = 0.5;
 
-interface DrainSummary {
+interface ParentBudget {
   readonly time: TimeBudget;
   /** The number of jobs that have started. */
   readonly startedJobs: number;
@@ -34,7 +34,7 @@ export class RequestBudget {
   /** True once the platform has refused a request. */
   isAtLimit = false;
   /** True once the last verdicts are sent. Their reserve is free then. */
-  isSettled = false;
+  areVerdictsSent = false;
   /** The limits of a lasting drain. It becomes a bounded one if renewing them does not help. */
   renewed: RenewedLimits | undefined;
   /**
@@ -42,7 +42,7 @@ export class RequestBudget {
    * anything.
    */
   readonly upkeepLock = new OneAtATime();
-  readonly #drain: DrainSummary;
+  readonly #drain: ParentBudget;
   readonly #platform: RenewingPlatform;
   readonly #broker: Broker;
   readonly #limits: DrainLimits;
@@ -63,7 +63,7 @@ export class RequestBudget {
 
   /** @param spent The requests that other drains have used of this budget. */
   constructor(
-    drain: DrainSummary,
+    drain: ParentBudget,
     platform: RenewingPlatform,
     broker: Broker,
     limits: DrainLimits,
@@ -84,7 +84,7 @@ export class RequestBudget {
     };
   }
 
-  opened(queues: readonly QueueState[]): void {
+  noteQueuesOpened(queues: readonly QueueState[]): void {
     this.#queues = queues;
     this.#requestsToOpen = this.#broker.requests;
     this.isRemote = this.#broker.requests > 0;
@@ -169,7 +169,7 @@ export class RequestBudget {
       if (queue !== claiming && queue.holdsNoLease) continue;
       // A queue that has sent its last verdicts has spent a part of its reserve.
       const hasSent = queue.unfinishedJobs === 0 && (queue.hasVerdictsInFlight || queue.failures > 0);
-      kept += VERDICT_REQUESTS - (hasSent && queue !== claiming && !queue.unansweredClaim ? 1 : 0);
+      kept += REQUESTS_FOR_VERDICTS - (hasSent && queue !== claiming && !queue.unansweredClaim ? 1 : 0);
     }
     return kept;
   }
@@ -187,7 +187,7 @@ export class RequestBudget {
       const ageMs = now - leases.reduce((first, { sentAt }) => Math.min(first, sentAt), now);
       const jobMs = Math.max(claimSize.averageMs ?? 0, queue.longestCallMs(now));
       // The reserve has room for the first, so quick jobs get all other requests.
-      kept += Math.max(0, renewalsFor(limits.leaseMs, ageMs, jobMs, leftMs) - 1);
+      kept += Math.max(0, renewalsToPlan(limits.leaseMs, ageMs, jobMs, leftMs) - 1);
     }
     return kept;
   }
@@ -217,7 +217,7 @@ export class RequestBudget {
 
   affords(request: RequestKind, queue: QueueState): boolean {
     if (request === "renewal" && !this.paysForCalls) return !this.#isBrokerCutOff;
-    if (this.#isOverrun && request !== "claim" && request !== "optional") return true;
+    if (this.#isOverBudget && request !== "claim" && request !== "optional") return true;
     const costs = request === "claim" ? this.claimCosts(queue) : this.isRemote ? 1 : 0;
     return this.has(costs + this.#reserveFor(request));
   }
@@ -226,7 +226,7 @@ export class RequestBudget {
    * True if other users of the broker have taken the count beyond the budget, on a host that does not enforce
    * it. Giving up the running jobs would then save nothing.
    */
-  get #isOverrun(): boolean {
+  get #isOverBudget(): boolean {
     return this.used > this.#limits.maxRequests && this.#platform.limits.requests === NEVER;
   }
 
@@ -288,7 +288,7 @@ export class RequestBudget {
    */
   reserveForUpkeep(requests: number, canWait: boolean): (() => void) | undefined {
     if (!this.isRemote) return () => {};
-    if (canWait && this.#usedByUpkeep >= this.plannedLimit * UPKEEP_SHARE) return undefined;
+    if (canWait && this.#usedByUpkeep >= this.plannedLimit * MAX_UPKEEP_SHARE) return undefined;
     if (this.isAtLimit || !this.has(requests + this.#reserveFor("optional"))) return undefined;
     const before = this.#broker.requests;
     this.setAside += requests;
@@ -311,16 +311,15 @@ export class RequestBudget {
   untilFetchFits(): Promise<void> | undefined {
     // Each request in flight may still be redirected.
     const margin = this.#wasRedirected ? this.#platform.limits.connections - 1 : 0;
-    return this.renewed?.lacksRequests(1 + margin) && this.renewed.wouldMakeRoom(1 + margin)
-      ? this.renewed.requestRenewal()
-      : undefined;
+    const mustWait = this.renewed?.lacksRequests(1 + margin) && this.renewed.wouldMakeRoom(1 + margin);
+    return mustWait ? this.renewed?.askHost() : undefined;
   }
 
   /** Counts a request of a handler, unless the broker does. Returns false if there is none left for it. */
   takeFetch(isToBroker: boolean): boolean {
     if (this.#isClosed) return true;
     if (!isToBroker) this.renewed?.spend(1);
-    if (this.isAtLimit || !this.has(1 + (this.isSettled ? 0 : this.keptForVerdicts()))) return false;
+    if (this.isAtLimit || !this.has(1 + (this.areVerdictsSent ? 0 : this.keptForVerdicts()))) return false;
     if (!isToBroker) this.#fetches += 1;
     return true;
   }

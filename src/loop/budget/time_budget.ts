@@ -37,7 +37,7 @@ export class TimeBudget {
     this.#beganOpeningInMs = this.elapsedMs;
   }
 
-  opened(queues: readonly QueueState[], isRemote: boolean): void {
+  noteQueuesOpened(queues: readonly QueueState[], isRemote: boolean): void {
     this.#queues = queues;
     this.#isRemote = isRemote;
     this.#openedInMs = this.elapsedMs - this.#beganOpeningInMs;

@@ -3,14 +3,14 @@
  *
  * @module
  */
-import { awaitedJobDueAt, freePollAt, isDueSoon, pollGapMs } from "../polling.ts";
+import { awaitedJobDueAt, isDueSoon, pollGapMs, pollWithRenewalAt } from "../polling.ts";
 import type { QueueState } from "../queue_state.ts";
 import { NEVER } from "../times.ts";
 import type { DrainLimits } from "./planning.ts";
 import type { TimeBudget } from "./time_budget.ts";
 
 /** The share of the requests that polls of empty queues may use. */
-const POLLING_SHARE = 0.1;
+const MAX_POLLING_SHARE = 0.1;
 /**
  * A job that only a person can help is put off this long, in milliseconds. A later drain cannot tell it from
  * other delayed jobs, and waits if it is due soon. After a minute, it is due just as the next cron starts.
@@ -30,7 +30,7 @@ export class WaitPolicy {
     this.#time = time;
   }
 
-  opened(queues: readonly QueueState[], isRemote: boolean): void {
+  noteQueuesOpened(queues: readonly QueueState[], isRemote: boolean): void {
     this.#queues = queues;
     this.#isRemote = isRemote;
   }
@@ -64,12 +64,12 @@ export class WaitPolicy {
   nextPollAt(queue: QueueState, emptyPolls: number, now: number): number {
     if (!this.#isRemote) return now + pollGapMs(queue, emptyPolls, false);
     const mayPay = queue.dueInMs === 0 || this.mayPoll;
-    return Math.min(freePollAt(queue, now), mayPay ? now + pollGapMs(queue, emptyPolls, true) : NEVER);
+    return Math.min(pollWithRenewalAt(queue, now), mayPay ? now + pollGapMs(queue, emptyPolls, true) : NEVER);
   }
 
   /** True until polls of empty queues have used their share of the requests. */
   get mayPoll(): boolean {
-    return this.#emptyPolls - this.#queues.length < this.#limits.maxRequests * POLLING_SHARE;
+    return this.#emptyPolls - this.#queues.length < this.#limits.maxRequests * MAX_POLLING_SHARE;
   }
 
   countPoll(): void {

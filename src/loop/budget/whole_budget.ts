@@ -15,11 +15,11 @@ import type { RequestBudget } from "./request_budget.ts";
 import type { TimeBudget } from "./time_budget.ts";
 
 /** Higher priorities can keep a job from ever being first. It may use half a budget in vain this often. */
-const FREE_LONG_CALLS = 3;
+const FORGIVEN_OVERRUNS = 3;
 const LEAVE_OUT_ADVICE =
   ". This drain ran in the background. To leave the job to longer drains, give drainInBackground the option queues, without this queue";
 
-interface DrainSummary {
+interface ParentBudget {
   readonly hasMemo: boolean;
   readonly time: TimeBudget;
   readonly requests: RequestBudget;
@@ -37,11 +37,11 @@ interface InterruptedCall extends Interruption {
 export class WholeBudget {
   /** True once a request has failed. No job has had the whole budget then. */
   hadErrors = false;
-  readonly #drain: DrainSummary;
+  readonly #drain: ParentBudget;
   readonly #limits: DrainLimits;
   #chosenQueue: QueueState | undefined;
 
-  constructor(drain: DrainSummary, limits: DrainLimits) {
+  constructor(drain: ParentBudget, limits: DrainLimits) {
     this.#drain = drain;
     this.#limits = limits;
   }
@@ -109,7 +109,7 @@ export class WholeBudget {
     // A drain that outlasts every refusal has no better chance to offer.
     const isLong = hadHalf || (isTime ? wasEarly : hadOptionalRequests || requests.renewed?.isShared);
     const longCalls = isLong ? interrupted.countLongCall() : 0;
-    if ((hadWhole && !this.hadErrors) || longCalls > FREE_LONG_CALLS)
+    if ((hadWhole && !this.hadErrors) || longCalls > FORGIVEN_OVERRUNS)
       return tooBigMessage(isTime ? maxMs : requests.limit, lackedResource) + cure;
     const costs = this.#drain.costsOf(queue);
     if (!isTime || !isSingle) costs.needsWholeBudget = true;

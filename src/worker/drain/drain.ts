@@ -57,7 +57,7 @@ export async function hostedDrain(
   const { spent = NOTHING_SPENT, isBackground = false, requestsAfter = 0 } = host;
   const { queues, limits } = resolveDrainOptions(definition, deps, spent);
   const { broker, platform } = deps;
-  const { budget, drainOf } = prepareDrain(
+  const { budget, createDrain } = prepareDrain(
     platform,
     broker,
     { ...limits, isBackground, requestsAfter },
@@ -67,7 +67,7 @@ export async function hostedDrain(
   const log = definition.log ?? deps.log ?? platform.log;
   const events = eventsOf(definition, deps.on, { platform, log, inContext: inEmptyContext, budget });
   try {
-    const parts = { queues, limits, budget, drainOf, events, inEmptyContext };
+    const parts = { queues, limits, budget, createDrain, events, inEmptyContext };
     return await openAndDrain(definition, deps, host, parts);
   } catch (error) {
     if (error instanceof BrokerError) events.errors?.storeFailed(error, error instanceof BrokerRefusedError);
@@ -100,7 +100,7 @@ async function openAndDrain(
     spent = NOTHING_SPENT,
     ...forLoop
   }: HostOptions,
-  { queues, limits, budget, drainOf, events, inEmptyContext }: DrainParts,
+  { queues, limits, budget, createDrain, events, inEmptyContext }: DrainParts,
 ): Promise<DrainReport> {
   const { broker, platform, signal } = deps;
   const log = definition.log ?? deps.log ?? platform.log;
@@ -124,7 +124,7 @@ async function openAndDrain(
     onCutShort: warnings.cutShort,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);
-  const drain = drainOf(loop);
+  const drain = createDrain(loop);
   onQueues?.(loop.state.queues);
   const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
   /** The queue of the last job that has ended, until the other queues were polled after it. */
@@ -148,7 +148,7 @@ async function openAndDrain(
   const rotation = new Rotation(loopDeps, loop, isCrowdedOut ? [] : idle.wanted);
   try {
     const moreRequests = await rotation.openFirst(limits.maxJobs, spent.requests);
-    budget.opened(moreRequests - opening.requests);
+    budget.noteQueuesOpened(moreRequests - opening.requests);
   } catch (error) {
     return await failWith(error);
   }
@@ -178,7 +178,7 @@ async function openAndDrain(
         if (rotation.hasRoom) void rotation.openNext();
         if (idle.pollAt <= platform.now()) void idle.poll();
       },
-      staysUntil() {
+      keepAliveUntil() {
         if (lastEnded === undefined || forLoop.watch !== undefined)
           return lingering.until ?? (broker.hasUpkeep ? platform.now() + UPKEEP_CHECK_MS : undefined);
         // Handlers may have enqueued through a producer. A job's own verdict has usually brought a claim.

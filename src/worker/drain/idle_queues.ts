@@ -43,7 +43,7 @@ export class IdleQueues {
   constructor(deps: IdleQueuesDeps, loop: WorkerLoop, onElsewhere?: (queue: string) => void) {
     this.#deps = deps;
     this.#loop = loop;
-    loop.state.onUnopened((name) => {
+    loop.state.onWorkInUnopened((name) => {
       const queue = deps.queues.find(({ handler }) => handler.queue.name === name);
       if (queue === undefined) onElsewhere?.(name);
       else if (this.#idle.has(queue)) this.#want(queue);

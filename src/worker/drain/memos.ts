@@ -19,7 +19,7 @@ export function recallMemos(
   if (budget.hasMemo) return;
   const stored = memosIn(note);
   for (const { queue, callback } of queues.map(({ handler }) => handler))
-    budget.recallMemo(queue.name, stored.get(queue.name) ?? inProcess.get(callback));
+    budget.setFallbackMemo(queue.name, stored.get(queue.name) ?? inProcess.get(callback));
 }
 
 /** Call when its loop has stopped. Returns the memos for its note. */

@@ -100,7 +100,7 @@ export async function buildReport(
   const leftMs = budget.time.workEndsAt - platform.now();
   const jobMs = opened.find((queue) => queue.stoppedTaking === "time")?.claimSize.ownAverageMs ?? 0;
   const couldNotWait = opened.some(
-    (queue) => isRateLimited(queue) && queue.roomAt(queue.dueAt) === "requests",
+    (queue) => isRateLimited(queue) && queue.roomToClaimAt(queue.nextJobDueAt) === "requests",
   );
   // If no job came, only the sizes can tell why.
   const needsSizes = countsLeft || loop.queueEvents.every(({ counters }) => counters.received === 0);
@@ -191,6 +191,6 @@ function whyNothingCame(
 }
 
 /** Where verdicts travel beside the claims, the last claim may not have known of a retry. */
-function dueAtOf({ can, dueAt, retryAt }: QueueView): number {
-  return can.longPoll ? Math.min(dueAt, retryAt) : dueAt;
+function dueAtOf({ can, nextJobDueAt, retryAt }: QueueView): number {
+  return can.longPoll ? Math.min(nextJobDueAt, retryAt) : nextJobDueAt;
 }

@@ -10,7 +10,7 @@
 import type { BrokerQueue } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
 import { isAccountLimit } from "../../errors.ts";
-import { rotationIn, withRotation } from "../../loop/budget/memo.ts";
+import { queueOrderIn, withQueueOrder } from "../../loop/budget/memo.ts";
 import { NEVER } from "../../loop/times.ts";
 import type { BudgetView, QueueView } from "../../loop/views.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../../util/async.ts";
@@ -70,7 +70,7 @@ export class Rotation {
       this.#keeper = await this.#deps
         .retryOpening(() => openQueue(this.#deps, queues[0] as WorkerQueue))
         .catch((error) => (isAccountLimit(error) ? undefined : Promise.reject(error)));
-      if (this.#keeper) rotation = rotationIn(this.#keeper.memo) ?? [0];
+      if (this.#keeper) rotation = queueOrderIn(this.#keeper.memo) ?? [0];
       budget.requests.putAside(broker.requests > 0 ? 1 : 0);
     }
     rotation ??= [Math.floor(platform.random() * queues.length)];
@@ -159,7 +159,7 @@ export class Rotation {
     if (keeper?.exchange === undefined || isAllEmpty || !budget.requests.has(budget.isRemote ? 1 : 0)) return;
     const state = opened.find(({ name }) => name === keeper.name);
     const memo = (state && budget.nextMemo(state)) ?? keeper.memo ?? "";
-    const remember = withRotation(memo, this.#nextRotation());
+    const remember = withQueueOrder(memo, this.#nextRotation());
     const { requestTimeoutMs } = (queues[0] as WorkerQueue).options.settings;
     const withinMs = Math.min(requestTimeoutMs, budget.time.leftMs);
     if (withinMs <= 0) return;

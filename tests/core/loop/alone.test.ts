@@ -37,7 +37,7 @@ async function loopWith(count, jobMs, limits?) {
     Array.from({ length: count }, (_, index) => ({ ...job, id: `${index}` })),
   );
 
-  const { budget, drainOf } = limits ? prepareDrain(platform, broker, limits) : {};
+  const { budget, createDrain } = limits ? prepareDrain(platform, broker, limits) : {};
   const loop = new Loop(platform, budget);
   const events = [];
   const createRunner = (state) => {
@@ -61,17 +61,17 @@ async function loopWith(count, jobMs, limits?) {
     };
   };
   loop.add({ broker, queue, options: OPTIONS, maxBytes: 1e6, emit: (one) => events.push(one), createRunner });
-  budget?.opened(0);
+  budget?.noteQueuesOpened(0);
   const eventsOf = (type) => events.filter((event) => event.type === type);
-  return { platform, queue, loop, budget, drainOf, eventsOf };
+  return { platform, queue, loop, budget, createDrain, eventsOf };
 }
 
 /** Drains the jobs. Returns whether the time ran out, when the drain ended, and the jobs that are left. */
 async function drain(count, jobMs, limits) {
   const open = { maxMs: Infinity, maxRequests: Infinity, maxJobs: Infinity, maxCpuMs: Infinity };
   const all = { ...open, maxWaitMs: 0, waitsForDelayed: false, cpuMsPerJob: 0, ...limits };
-  const { platform, queue, loop, budget, drainOf } = await loopWith(count, jobMs, all);
-  const ending = drainOf(loop).run({ times: TIMES });
+  const { platform, queue, loop, budget, createDrain } = await loopWith(count, jobMs, all);
+  const ending = createDrain(loop).run({ times: TIMES });
   const ended = ending.then(async (isOutOfTime) => {
     const { ready, held } = await queue.sizes();
     return { isOutOfTime, ms: budget.time.elapsedMs, ready, held };

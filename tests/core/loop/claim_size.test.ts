@@ -144,9 +144,9 @@ describe("on a platform whose clock stands still during computation", () => {
     const size = sizeOf({}, true);
     for (let jobs = 0; jobs < 4; jobs += 1) size.noteJobTime(0, 100);
     expect([size.hasUntimedJobs, size.averageMs]).toEqual([true, undefined]);
-    size.clockMoved(160);
+    size.noteClockAdvance(160);
     expect([size.hasUntimedJobs, size.averageMs]).toEqual([false, 40]);
-    size.clockMoved(900);
+    size.noteClockAdvance(900);
     expect(size.averageMs).toBe(40);
   });
 

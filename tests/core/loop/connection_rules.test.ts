@@ -58,7 +58,7 @@ test.each([
   ["none if too many do", { openRequests: 5, queuedRequests: 3 }, 0],
   ["more if requests are quick", QUICK, 30],
   ["but only once the queue is measured", { ...QUICK, isMeasured: false }, 5],
-  ["more if jobs prepare their requests", { ...QUICK, leadMs: 50 }, 45],
+  ["more if jobs prepare their requests", { ...QUICK, msBeforeFetch: 50 }, 45],
   ["eight more for a late call", { expectedFor: [250] }, 13],
   ["but not while a request is in line", { expectedFor: [250], queuedRequests: 1 }, 4],
   ["nor if the pause is shorter than a request", { expectedFor: [900], slowestMs: 1_000 }, 4],
@@ -194,7 +194,7 @@ test.each([
 test("a call that only used the broker counts as one without requests", () => {
   const use = useOf({ requestsPerCall: undefined, requestMs: 100 });
   const call = { startedAt: NOW, requests: 1 };
-  use.noteCallStart(call);
-  use.noteCallEnd(call, NOW);
+  use.onHandlerStart(call);
+  use.onHandlerEnd(call, NOW);
   expect(use).toMatchObject({ makesRequests: false, requestMs: 90 });
 });

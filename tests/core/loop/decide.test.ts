@@ -141,8 +141,8 @@ function budget(of: Partial<Budget<QueueState>> = {}): Budget<QueueState> {
     nextPollAt: () => NEVER,
     awaitsDueJob: () => false,
     noteClaim: () => {},
-    noteCallStart: () => {},
-    noteCallEnd: () => undefined,
+    onHandlerStart: () => {},
+    onHandlerEnd: () => undefined,
     add: () => {},
     memo: () => undefined,
     ...of,
@@ -299,7 +299,7 @@ describe("a blocked event loop", () => {
     const [done] = take(queue, 2) as [HeldJob, HeldJob];
     run(queue, [done]);
     queue.worker.eventLoop.noteBusy(0);
-    queue.worker.noticeBlock(40_000);
+    queue.worker.checkEventLoop(40_000);
     queue.worker.eventLoop.noteYield();
     expect(queue.worker.takeBlockedMs(40_000)).toBe(39_980);
     expect(decide(queue, 40_000).kind).toBe("renew");
@@ -321,7 +321,7 @@ describe("a blocked event loop", () => {
     const renew = takeRenewals(queue, 10_000, false);
     const request = send(queue, { renew }, 10_000);
     queue.worker.eventLoop.noteBusy(10_000);
-    queue.worker.noticeBlock(50_000);
+    queue.worker.checkEventLoop(50_000);
     queue.worker.eventLoop.noteYield();
     removeRequest(queue, request);
     queue.extendLease(renew[0] as never, 10_000);
@@ -333,7 +333,7 @@ describe("a blocked event loop", () => {
       const queue = idle({ renewExpired: fenced });
       run(queue, take(queue, 1));
       queue.worker.eventLoop.noteBusy(0);
-      queue.worker.noticeBlock(40_000);
+      queue.worker.checkEventLoop(40_000);
       queue.worker.eventLoop.noteYield();
       expect(decide(queue, 40_000).kind).toBe(fenced ? "renew" : "loseLease");
       expect(decide(queue, 45_000).kind).toBe("loseLease");
@@ -343,7 +343,7 @@ describe("a blocked event loop", () => {
   test("verdicts and renewals are sent before the next handler starts computing", () => {
     const queue = idle({ options: { prefetch: 3 } });
     take(queue, 3);
-    queue.worker.isComputing = true;
+    queue.worker.isCpuBound = true;
     expect(decide(queue, 800).kind).toBe("start");
     finish(queue, queue.waiting.slice(0, 1), 800);
     expect(decide(queue, 801).kind).toBe("start");

@@ -13,14 +13,14 @@ test("all that the loop hands out is read-only", () => {
     [job]: Parameters<Required<Runner>["onJobGone"]>,
     [request]: Parameters<Required<Runner>["send"]>,
     call: ActiveCall,
-    { budget, drainOf }: PreparedDrain,
+    { budget, createDrain }: PreparedDrain,
   ) => {
     // @ts-expect-error: a field
     queue.stoppedTaking = "requests";
     // @ts-expect-error: a field
     queue.pollAt = 0;
     // @ts-expect-error: a field
-    queue.lateClaimAt = 0;
+    queue.deferredClaimAt = 0;
     // @ts-expect-error: a field of the worker
     queue.worker.phase = "stopping";
     // @ts-expect-error: a list
@@ -60,12 +60,18 @@ test("all that the loop hands out is read-only", () => {
     // @ts-expect-error: a step of the drain's own
     budget.time.extendTo(0);
     // @ts-expect-error: a view is no state
-    budget.noteCallStart(queue, call);
+    budget.onHandlerStart(queue, call);
     // @ts-expect-error: the drain
-    drainOf(loop).failure = undefined;
+    createDrain(loop).failure = undefined;
 
     queue.skip([job]);
-    return [queue.pollAt, queue.lateClaimAt, job.lease.deadline, request.deadline, budget.requests.setAside];
+    return [
+      queue.pollAt,
+      queue.deferredClaimAt,
+      job.lease.deadline,
+      request.deadline,
+      budget.requests.setAside,
+    ];
   };
   expectTypeOf(write).returns.toEqualTypeOf<number[]>();
 });

@@ -66,7 +66,7 @@ export const CONNECTIONS: readonly Mutant[] = [
     ["a backlog wants one", "queue.holdsNoLease"],
     ["a first request proves nothing", "!isMeasured"],
     ["quick calls share one", " + TARGET_BATCH_MS) /", ") /"],
-    ["preparing calls share one", "LEAD_TIME_FACTOR * leadMs", "0"],
+    ["preparing calls share one", "LEAD_TIME_FACTOR * msBeforeFetch", "0"],
     ["rare requests are soon late", "Math.round(requestsPerCall) === 0"],
     ["a short pause is not late", "Math.max(TARGET_BATCH_MS, slowestMs)", "TARGET_BATCH_MS"],
   ]),
@@ -78,7 +78,7 @@ export const CONNECTIONS: readonly Mutant[] = [
     ["an unknown call goes on", "this.requestsPerCall === undefined"],
     ["a further request is expected", "Math.round(this.requestsPerCall)", "0"],
     ["a missing request is quick", "this.requestMs &&= ", ""],
-    ["the broker needs none", "this.requestsPerCall >= FEW_REQUESTS", "call.requests > 0"],
+    ["the broker needs none", "this.requestsPerCall >= NEGLIGIBLE_REQUESTS", "call.requests > 0"],
   ]),
   ...mutantsOf("connections/use", "loop/connection_mixes", [
     ["polling proves enough", "made - inFlight >= RESPONSES_TO_MEASURE"],

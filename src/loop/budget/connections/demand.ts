@@ -14,8 +14,8 @@ const STARTS_PER_LATE_CALL = 8;
 
 /** Returns how many more calls may start if the queue has this many connections, including its open ones. */
 export function callsThatFit(use: ConnectionUse, connections: number, now: number): number {
-  const served = Math.floor(connections * callsPerConnection(use));
-  const coming = callsAboutToFetch(use, keepConnectionMs(use), now);
+  const served = Math.floor(connections * handlersPerConnection(use));
+  const coming = handlersAboutToFetch(use, keepConnectionMs(use), now);
   // Late calls suggest that jobs spend their time elsewhere. Requests in line disprove that.
   const forLate = use.queuedRequests > 0 ? 0 : (use.aboutToFetch.size - coming) * STARTS_PER_LATE_CALL;
   return Math.max(0, served + forLate - use.openRequests - use.queuedRequests - coming);
@@ -24,10 +24,10 @@ export function callsThatFit(use: ConnectionUse, connections: number, now: numbe
 /** Returns how many connections the queue has or is about to use. Other queues cannot plan with those. */
 export function connectionsTaken(use: ConnectionUse, now: number): number {
   if (use.makesRequests === false) return use.openRequests;
-  const calls = use.openRequests + callsAboutToFetch(use, TARGET_BATCH_MS, now) + ratedCallsClaimed(use);
+  const calls = use.openRequests + handlersAboutToFetch(use, TARGET_BATCH_MS, now) + ratedCallsClaimed(use);
   // Requests in line get one connection. If each got one, a fan-out would shut out other queues.
   if (calls === 0 && use.queuedRequests > 0) return 1;
-  return Math.max(use.openRequests, Math.ceil(calls / callsPerConnection(use)));
+  return Math.max(use.openRequests, Math.ceil(calls / handlersPerConnection(use)));
 }
 
 /** True if the queue would start or claim a job on a free connection. */
@@ -44,10 +44,10 @@ export function wantsConnection(use: ConnectionUse, now: number): boolean {
 }
 
 /** Returns how many calls keep one connection busy, while none waits much longer than 250 ms. */
-function callsPerConnection({ isMeasured, requestMs, leadMs = 0 }: ConnectionUse): number {
+function handlersPerConnection({ isMeasured, requestMs, msBeforeFetch = 0 }: ConnectionUse): number {
   // A quick first request says nothing of a job's later ones.
   if (!isMeasured || requestMs === undefined) return 1;
-  return 1 + (LEAD_TIME_FACTOR * leadMs + TARGET_BATCH_MS) / Math.max(1, requestMs);
+  return 1 + (LEAD_TIME_FACTOR * msBeforeFetch + TARGET_BATCH_MS) / Math.max(1, requestMs);
 }
 
 /** Returns how long a connection is kept for a call's next request. After that, the call is late. */
@@ -59,7 +59,7 @@ function keepConnectionMs({ requestsPerCall = 1, slowestMs = 0 }: ConnectionUse)
 }
 
 /** Returns how many calls have been expected to make a request for less than this time. */
-function callsAboutToFetch({ aboutToFetch }: ConnectionUse, ms: number, now: number): number {
+function handlersAboutToFetch({ aboutToFetch }: ConnectionUse, ms: number, now: number): number {
   let calls = 0;
   for (const since of aboutToFetch.values()) if (now < since + ms) calls += 1;
   return calls;

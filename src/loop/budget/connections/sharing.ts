@@ -52,7 +52,7 @@ export function slotsToClaim(pool: ConnectionPool, own: ConnectionUse, kind: Dra
 /** Returns how many connections a queue may plan with, including its open ones. */
 function connectionsFor(pool: ConnectionPool, own: ConnectionUse, now: number): number {
   const reachable = pool.free + own.openRequests;
-  const share = Math.max(0, reachable - reservedByOthers(pool, own, now) - leftToOthers(pool, own, now));
+  const share = Math.max(0, reachable - reservedByOthers(pool, own, now) - keptForOthers(pool, own, now));
   // Jobs that have waited before their claim do not give way again.
   const reserved = hasWaitedAtBroker(own) ? Math.min(reachable, connectionsTaken(own, now)) : 0;
   if (reserved > share) return reserved;
@@ -70,7 +70,7 @@ function reservedByOthers(pool: ConnectionPool, own: ConnectionUse, now: number)
 }
 
 /** Returns how many connections a queue leaves for the next jobs of others. */
-function leftToOthers(pool: ConnectionPool, own: ConnectionUse, now: number): number {
+function keptForOthers(pool: ConnectionPool, own: ConnectionUse, now: number): number {
   const ahead = queuesAhead(pool, own, now);
   if (ahead.length > 0) return ahead.length;
   // A queue does not give up its first connection for a job that may never come.

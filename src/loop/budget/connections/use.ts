@@ -9,9 +9,9 @@ import type { HandlerCall } from "../../records.ts";
 import { AT_ONCE } from "../../times.ts";
 
 /** The weight of the newest request in the averages. It is low, because a job may mix quick and slow ones. */
-const EMA_WEIGHT = 0.1;
+const SMOOTHING = 0.1;
 /** A queue whose calls make fewer requests on average needs no connection to start them. */
-const FEW_REQUESTS = 0.05;
+const NEGLIGIBLE_REQUESTS = 0.05;
 /** A call that goes on after this many responses is polling or paging, so its next ones will be alike. */
 const RESPONSES_TO_MEASURE = 4;
 
@@ -30,7 +30,7 @@ export class ConnectionUse {
   isMeasured = false;
   /** Moving averages: the requests of a call, the time before a request, and the time of a request. */
   requestsPerCall: number | undefined;
-  leadMs: number | undefined;
+  msBeforeFetch: number | undefined;
   requestMs: number | undefined;
   /** The time of its slowest recent request. */
   slowestMs: number | undefined;
@@ -46,7 +46,7 @@ export class ConnectionUse {
     this.makesRequests = perJob === undefined ? undefined : perJob > 0;
   }
 
-  noteCallStart(call: HandlerCall): void {
+  onHandlerStart(call: HandlerCall): void {
     this.activeAt = call.startedAt;
     if (this.makesRequests !== false) this.aboutToFetch.set(call, call.startedAt);
   }
@@ -68,19 +68,19 @@ export class ConnectionUse {
 
   noteResponse(call: HandlerCall, ms: number, now: number): void {
     this.activeAt = now;
-    this.requestMs = movingAverage(this.requestMs, ms, EMA_WEIGHT);
-    this.slowestMs = Math.max(ms, movingAverage(this.slowestMs, ms, EMA_WEIGHT));
+    this.requestMs = movingAverage(this.requestMs, ms, SMOOTHING);
+    this.slowestMs = Math.max(ms, movingAverage(this.slowestMs, ms, SMOOTHING));
     const makesAnother =
       this.requestsPerCall === undefined || this.#requestsOf(call) < Math.round(this.requestsPerCall);
     if (makesAnother && !call.isOver) this.aboutToFetch.set(call, now);
   }
 
-  noteCallEnd(call: HandlerCall, now: number): void {
+  onHandlerEnd(call: HandlerCall, now: number): void {
     this.isMeasured = true;
     // An expected request that never came has taken no time.
-    if (this.#stopExpecting(call, now)) this.requestMs &&= movingAverage(this.requestMs, 0, EMA_WEIGHT);
+    if (this.#stopExpecting(call, now)) this.requestMs &&= movingAverage(this.requestMs, 0, SMOOTHING);
     this.requestsPerCall = movingAverage(this.requestsPerCall, this.#requestsOf(call));
-    this.makesRequests = this.requestsPerCall >= FEW_REQUESTS;
+    this.makesRequests = this.requestsPerCall >= NEGLIGIBLE_REQUESTS;
   }
 
   #requestsOf(call: HandlerCall): number {
@@ -89,7 +89,7 @@ export class ConnectionUse {
 
   #stopExpecting(call: HandlerCall, now: number): boolean {
     const since = this.aboutToFetch.get(call);
-    if (since !== undefined) this.leadMs = movingAverage(this.leadMs, now - since, EMA_WEIGHT);
+    if (since !== undefined) this.msBeforeFetch = movingAverage(this.msBeforeFetch, now - since, SMOOTHING);
     return this.aboutToFetch.delete(call);
   }
 }
