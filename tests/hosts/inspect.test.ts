@@ -42,3 +42,19 @@ test("a process that any rejection would end is warned, and not tried", async ()
     expect.stringMatching(/^warning: .*end the process/),
   ]);
 });
+
+test("an idle Bun passes the check of rejections each time, and keeps no listener", async () => {
+  await using folder = await scratch({
+    "main.mjs": `
+      import { bunPlatform } from ${pathOf("runtimes/platform/bun.ts")};
+      import { inspectProcess } from ${pathOf("runtimes/platform/process/inspect.ts")};
+      const statuses = [];
+      while (statuses.length < 20)
+        statuses.push((await inspectProcess(bunPlatform())).find(({ check }) => check === "rejections").status);
+      console.log(JSON.stringify({ statuses, listeners: process.listenerCount("unhandledRejection") }));`,
+  });
+  await using running = new RunningCommand([process.execPath, folder.file("main.mjs")], {});
+  const { code, out, err } = await running.ended();
+  expect(code, err).toBe(0);
+  expect(JSON.parse(out)).toEqual({ statuses: Array(20).fill("ok"), listeners: 0 });
+});

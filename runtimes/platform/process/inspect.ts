@@ -13,8 +13,8 @@ import { vercelToken } from "./vercel_token.ts";
 /** The oldest supported version of each runtime. */
 export const OLDEST_VERSIONS = { Bun: "1.3.0", Deno: "2.1.4", Node: "22.18.0" } as const;
 
-/** Every runtime has reported a rejection before a timer of this length fires, in milliseconds. */
-const REPORT_MS = 50;
+/** An idle Bun reports a rejection only after its next timer, however long. So one wait is not enough. */
+const MAX_POLLS = 50;
 
 export async function inspectProcess(platform: Platform): Promise<Finding[]> {
   return [checkVersion(), await checkRejections(platform), ...(await checkToken(platform))];
@@ -50,7 +50,7 @@ async function checkRejections(platform: Platform): Promise<Finding> {
     () => void Promise.reject(marker),
     (reason) => (isContained ||= reason === marker),
   );
-  await sleep(platform, REPORT_MS);
+  for (let polls = 0; polls < MAX_POLLS && !isContained; polls++) await sleep(platform, 1);
   process.off("unhandledRejection", guard);
   return isContained
     ? ok("rejections", "A failed step does not end the process")
