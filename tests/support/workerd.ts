@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { join, relative, resolve } from "node:path";
 import type { BunPlugin } from "bun";
 import { convertV4MiniflareOptions, Miniflare, type MiniflareOptions } from "miniflare";
 import { killWorkerd } from "./workerd_process.ts";
@@ -32,8 +32,6 @@ export interface WorkerdOptions {
   readonly rules?: Rules;
   /** Plugins for bundling the module. */
   readonly plugins?: readonly BunPlugin[];
-  /** Keeps the bundles of this module, for a test that starts it often. */
-  readonly bundles?: Map<string, string>;
   /** Compatibility flags, as in wrangler.toml. A bundle with Node's modules needs `nodejs_compat`. */
   readonly flags?: readonly string[];
   /** The loopback port, which stays the same after a restart. Default: a free one each time. */
@@ -63,6 +61,9 @@ export interface BatchResult {
 /** As in wrangler.toml. */
 const COMPATIBILITY_DATE = "2026-04-01";
 const RULES = resolve(import.meta.dir, "workerd_rules.ts");
+/** Stands for the rules in a bundle, so that tests with different rules can share the bundle. */
+const RULES_PLACEHOLDER = "RULES_OF_THE_TEST";
+const ROOT = resolve(import.meta.dir, "../..");
 
 export class Workerd {
   readonly #options: MiniflareOptions;
@@ -83,15 +84,14 @@ export class Workerd {
   /** Bundles the module and starts workerd with it. */
   static async start(options: WorkerdOptions): Promise<Workerd> {
     const folder = options.folder ?? mkdtempSync(join(tmpdir(), "eddy-workerd-"));
-    const key = JSON.stringify([options.objects, options.rules, options.flags]);
-    const bundle = options.bundles?.get(key) ?? (await bundleOf(options, folder));
-    options.bundles?.set(key, bundle);
+    const bundle = await bundleOf(options, folder);
+    const contents = bundle.replace(RULES_PLACEHOLDER, JSON.stringify(options.rules ?? {}));
     const workerd = new Workerd(
       convertV4MiniflareOptions({
         // Miniflare would download the values of `request.cf` otherwise.
         cf: false,
         telemetry: { enabled: false },
-        modules: [{ type: "ESModule", path: "main.js", contents: bundle }],
+        modules: [{ type: "ESModule", path: "main.js", contents }],
         ...(options.port === undefined ? {} : { port: options.port }),
         compatibilityDate: COMPATIBILITY_DATE,
         // Tells the rules which invocation a request belongs to.
@@ -205,14 +205,27 @@ const NODE_MODULES: BunPlugin = {
   },
 };
 
-async function bundleOf(options: WorkerdOptions, folder: string): Promise<string> {
+const bundles = new Map<string, Promise<string>>();
+
+/** Builds each module of the checkout once. Tests may rewrite other modules, or change one with plugins. */
+function bundleOf(options: WorkerdOptions, folder: string): Promise<string> {
+  const path = relative(ROOT, options.entry);
+  if (path.startsWith("..") || path.includes("node_modules") || options.plugins)
+    return build(options, folder);
+  const key = JSON.stringify([path, options.objects, options.flags]);
+  const bundle = bundles.get(key) ?? build(options, folder);
+  bundles.set(key, bundle);
+  return bundle;
+}
+
+async function build(options: WorkerdOptions, folder: string): Promise<string> {
   const entry = resolve(options.entry);
   const classes = [...new Set(Object.values(options.objects ?? {}))];
   const install = join(folder, "install.ts");
   const main = join(folder, "main.ts");
   writeFileSync(
     install,
-    `import { install } from ${JSON.stringify(RULES)};\ninstall(${JSON.stringify(options.rules ?? {})});\n`,
+    `import { install } from ${JSON.stringify(RULES)};\ninstall(${RULES_PLACEHOLDER});\n`,
   );
   writeFileSync(
     main,

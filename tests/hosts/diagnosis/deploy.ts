@@ -17,7 +17,6 @@ import { appOf } from "./app.ts";
 
 const TOKEN = "test-token";
 const EARLIER_MS = 600_000;
-const bundles = new Map();
 
 export const BROKERS = {
   async Redis(stack) {
@@ -116,7 +115,6 @@ async function inWorkerd(app, { token = TOKEN, isStarted = true, runner }, _, st
     entry: join(import.meta.dir, "worker.ts"),
     bindings: { APP: JSON.stringify(app), EDDY_BROKER_TOKEN: token },
     objects: runner === "cron" ? {} : { EDDY_DRAINS: "EddyQueue" },
-    bundles,
     flags: ["nodejs_compat"],
     rules: { requests: app.plan ? 10_000 : 50, connections: 6 },
   });
