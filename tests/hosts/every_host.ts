@@ -141,14 +141,14 @@ interface Case {
   start(variables?: Env): Promise<Host>;
 }
 
-/** Registers a test for each of the 12 cases. */
-export function testOnEveryHost(app: App, run: (one: Case) => Promise<void>): void {
-  for (const [runtime, startHost] of Object.entries(HOSTS)) {
+/** Registers the 12 cases. CI runs the given half, in which each runtime has both brokers and both modes. */
+export function testOnEveryHost(app: App, half: 0 | 1, run: (one: Case) => Promise<void>): void {
+  for (const [row, [runtime, startHost]] of Object.entries(HOSTS).entries()) {
     describe(runtime, () => {
       // A runtime's cases run together, because they mostly wait. A hook keeps them apart from the next one's.
       afterAll(() => {});
-      for (const [broker, startBroker] of Object.entries(BROKERS)) {
-        test.concurrent.each(["worker", "cron"] as const)(
+      for (const [column, [broker, startBroker]] of Object.entries(BROKERS).entries()) {
+        test.concurrent.each(shareOf<Mode>(["worker", "cron"], (row + column + half) % 2, 2))(
           `runs the file on ${broker}, as a %s`,
           async (mode) => {
             await using stack = new AsyncDisposableStack();

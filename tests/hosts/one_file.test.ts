@@ -56,7 +56,7 @@ async function runsEverything(host: Host, expectedClaims: readonly number[]): Pr
   expect(ticks).toEqual([...new Set(ticks)]);
 }
 
-testOnEveryHost({ file: FILE, preload: CLOCK }, async ({ runtime, mode, start }) => {
+testOnEveryHost({ file: FILE, preload: CLOCK }, 0, async ({ runtime, mode, start }) => {
   // A free cron has 50 jobs for both queues, so its budget may size the eighth claim.
   const claims = runtime === "workerd" && mode === "cron" ? CLAIMS.slice(0, 7) : CLAIMS;
   await runsEverything(await start(), claims);

@@ -33,7 +33,7 @@ function startService() {
   return { calls, peaks, url: server.url.origin, [Symbol.asyncDispose]: () => server.stop(true) };
 }
 
-testOnEveryHost({ file: join(import.meta.dir, "ordinary_app_worker.ts") }, async ({ start }) => {
+testOnEveryHost({ file: join(import.meta.dir, "ordinary_app_worker.ts") }, 1, async ({ start }) => {
   await using service = startService();
   const { calls, peaks } = service;
   const host = await start({ SERVICE_URL: service.url });

@@ -23,6 +23,7 @@ import {
 } from "../support/pages.ts";
 import { startPostgres } from "../support/postgres_server.ts";
 import { startRabbitMq } from "../support/rabbitmq_server.ts";
+import { sized } from "../support/sized.ts";
 import { Workerd } from "../support/workerd.ts";
 import { FILE_LINE, filesAfter, GUIDE } from "./guide/files.ts";
 
@@ -285,7 +286,9 @@ describe("the other samples run", () => {
           return await runAsWorker(file, body);
         const load = `await import(${JSON.stringify(file)}); process.exit()`;
         const command = file.endsWith(".test.ts") ? [...testRunnerOf(body), file] : ["bun", "-e", load];
-        await run(folderOf(page), ["env", "EDDY_BROKER=memory:", "PORT=0", ...command]);
+        // `./examples/json_file_broker.test.ts` runs the other topics of the conformance cases.
+        const topics = body.includes("registerCases(") ? sized(["-t", "declares|settle:"], []) : [];
+        await run(folderOf(page), ["env", "EDDY_BROKER=memory:", "PORT=0", ...command, ...topics]);
       });
     }
   }

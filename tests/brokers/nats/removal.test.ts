@@ -9,6 +9,7 @@ import { natsForFile } from "../../support/nats_fixture.ts";
 import { atEveryMoment } from "../../support/nats_races.ts";
 import { kindsIn, sweep } from "../../support/nats_state.ts";
 import { natsWorkers } from "../../support/nats_workers.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 
 type Queue = Required<BrokerQueue>;
@@ -34,6 +35,7 @@ describe.each(sized(["newest"], ["2.9", "newest"]))("on nats-server %s", (versio
   const nats = natsWorkers({ version });
 
   describe.each(["the clear", "the move"])("with %s interrupted", (interrupted) => {
+    const test = sharedTest(interrupted, ["the clear", "the move"]);
     test.each(Object.entries(MOVES))(
       "a child that %s stays, or its parent is told",
       (_, [before, state, move]) =>

@@ -2,8 +2,10 @@
 import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
 import { passRedisTime } from "../../support/redis_clock.ts";
 import { startCluster } from "../../support/redis_groups.ts";
+import { sized } from "../../support/sized.ts";
 import { EXPECTED, redisHarness } from "../conformance/harnesses.ts";
 import { conformance } from "../conformance/run.ts";
+import { SAMPLE_STRIDE } from "../conformance/sample.ts";
 
 conformance(
   redisHarness(async () => {
@@ -17,4 +19,5 @@ conformance(
   }),
   EXPECTED.redis,
   "a cluster",
+  sized(SAMPLE_STRIDE, 1),
 );

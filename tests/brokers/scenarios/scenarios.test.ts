@@ -21,7 +21,12 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 const sqlite = () => new SqliteBroker({ database: bunSqlite({ file: join(folder, crypto.randomUUID()) }) });
 testScenarios("SQLite", "a long-lived worker", SCENARIOS, sqlite);
-testScenarios("SQLite", "drains", [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], sqlite);
+testScenarios(
+  "SQLite",
+  "drains",
+  shareOf([...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], 1, 3),
+  sqlite,
+);
 for (const [turn, mode] of MODES.entries())
   testScenarios(
     "memory",

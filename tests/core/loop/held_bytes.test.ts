@@ -3,7 +3,7 @@
  * Tests how many bytes of bodies a worker holds, with real brokers. It may exceed its limit by one body,
  * because a claim always returns one job of unknown size.
  */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,6 +11,7 @@ import { bunPlatform, openBroker } from "../../../runtimes/bun/mod.ts";
 import { type Broker, defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 
 const platform = bunPlatform();
 const BODY = "x".repeat(1_000_000);
@@ -85,6 +86,7 @@ async function run(
 }
 
 describe.each(["sqlite", "redis", "nats"] as const)("%s", (engine) => {
+  const test = sharedTest(engine, ["nats", "redis", "sqlite"]);
   const withBroker = async (use: (broker: Broker) => Promise<void>): Promise<void> => {
     const specs = {
       sqlite: { kind: "sqlite", file: join(directory, "jobs.sqlite") },

@@ -1,6 +1,6 @@
 // needs: redis, postgres, nats
 /** On every store, a cancel, a deadline and a restart reach their run, also at its end and behind a rate. */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import type { Broker, Settlement } from "../../../src/broker.ts";
@@ -13,6 +13,7 @@ import {
   type Run,
   startWorker,
 } from "../../../src/mod.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { STORES, type Store } from "../../support/workflow_stores.ts";
@@ -24,6 +25,7 @@ let serial = 0;
 const newQueue = () => queue(`runs-${++serial}`);
 
 describe.each(Object.keys(STORES))("%s", (name) => {
+  const test = sharedTest(name, ["memory", "sqlite", "postgres"]);
   let store: Store;
   let broker: Broker;
   let jobs: Producer;

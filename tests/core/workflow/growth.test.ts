@@ -1,6 +1,6 @@
 // needs: postgres, redis, nats
 /** What a run uploads as it grows. */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -15,6 +15,7 @@ import { type Broker, defineWorker, Producer, queue, type Run, startWorker } fro
 import { startNats } from "../../support/nats_server.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { startRedis } from "../../support/redis_server.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 
 const platform = bunPlatform();
@@ -101,6 +102,7 @@ const SHAPES = {
 describe.each(sized(["Redis", "Postgres", "NATS"], Object.keys(STORES)))(
   "on %s, ten times the calls upload at most 12 times the bytes",
   (name) => {
+    const test = sharedTest(name, ["Redis", "Postgres"]);
     const stack = new AsyncDisposableStack();
     const runs = queue<{ shape: keyof typeof SHAPES; count: number } & typeof LONG>("runs");
     let producer: Producer;

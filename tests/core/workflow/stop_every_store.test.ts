@@ -1,6 +1,6 @@
 // needs: redis, postgres, nats
 /** On real brokers, nothing begins after a cancel has returned. */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { bunPlatform } from "../../../runtimes/platform/bun.ts";
 import {
   type Broker,
@@ -11,6 +11,7 @@ import {
   startWorker,
 } from "../../../src/mod.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { until } from "../../support/until.ts";
 import { STORES, type Store } from "../../support/workflow_stores.ts";
 import { chains, family, intercepted } from "./stop_scenes.ts";
@@ -20,7 +21,8 @@ const { sqlite, postgres, nats } = STORES;
 
 describe.each(Object.entries({ sqlite, postgres, nats, redis: () => startRedisOverHttp() }))(
   "%s",
-  (_, start) => {
+  (name, start) => {
+    const test = sharedTest(name, ["sqlite", "postgres"]);
     let store: Store;
     let broker: Broker;
     let jobs: Producer;

@@ -3,7 +3,7 @@
  * Kills workers with SIGKILL, on SQLite, on Redis over HTTP and on NATS. Every accepted job finishes, only
  * jobs held at a kill run twice, and a job that kills its workers becomes the only dead letter.
  */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,6 +13,7 @@ import { DENO } from "../../hosts/deno/process.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { ids, type Line, readLedger, untilLedger } from "../../support/ledger.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 import type { VictimBody, VictimSettings } from "../../support/victim.ts";
 
@@ -142,6 +143,7 @@ const LEASE_MS = 1_000;
 
 for (const engine of ENGINES) {
   describe(engine.name, () => {
+    const test = sharedTest(engine.name, ["sqlite", "sqlite on Deno"]);
     test("after kills during a batch all jobs finish, and only those held at a kill run twice", async () => {
       const JOBS = 400;
       const KILLS = sized(2, 10);

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { send, startCluster, startSentinels } from "../../support/redis_groups.ts";
 import { underLoad } from "../../support/redis_load.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 
 const FLAWLESS = { failed: [], lost: 0, repeated: 0, dead: 0 };
@@ -24,6 +25,7 @@ describe.each([
   ["cluster", startCluster],
   ["sentinels", startSentinels],
 ] as const)("%s", (kind, start) => {
+  const test = sharedTest(kind, ["cluster", "sentinels"]);
   test("a planned failover loses no job and fails no enqueue", async () => {
     await using group = await start();
     expect(await underLoad(`${kind}, planned`, group.url, () => group.failOver())).toMatchObject(FLAWLESS);

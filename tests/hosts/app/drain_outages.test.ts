@@ -6,6 +6,8 @@ import { BrokerError } from "../../../src/errors.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { HttpProxy, PASS, passing } from "../../support/http_proxy.ts";
 import { startNats } from "../../support/nats_server.ts";
+import { shareOf } from "../../support/share.ts";
+import { sized } from "../../support/sized.ts";
 import { TcpLink } from "../../support/tcp_link.ts";
 import { until } from "../../support/until.ts";
 
@@ -110,10 +112,11 @@ async function busyApp(brokerName, work = () => {}) {
 }
 
 test.each([
-  ["503", UNAVAILABLE],
-  ["lost reply", { kind: "loseReply" }],
-])("on Redis, one %s at any request of a drain does no harm", async (_, fault) => {
-  const positions = Array.from({ length: MAX_REQUESTS }, (_, index) => index + 1).values();
+  ["503", UNAVAILABLE, 0],
+  ["lost reply", { kind: "loseReply" }, 1],
+])("on Redis, one %s at any request of a drain does no harm", async (_, fault, share) => {
+  const all = Array.from({ length: MAX_REQUESTS }, (_, index) => index + 1);
+  const positions = shareOf(all, share, 2).values();
   const problems = [];
   let struck = 0;
   const tryPositions = async () => {
@@ -131,7 +134,7 @@ test.each([
   await Promise.all(Array.from({ length: 4 }, tryPositions));
   expect(problems).toEqual([]);
   // A drain need not use its reserve of two requests for each queue.
-  expect(struck).toBeGreaterThanOrEqual(MAX_REQUESTS - 6);
+  expect(struck).toBeGreaterThanOrEqual((MAX_REQUESTS - 6) / sized(2, 1));
 });
 
 async function shortOutage({ cut, restore }) {

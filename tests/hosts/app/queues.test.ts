@@ -1,6 +1,6 @@
 // needs: redis, postgres, nats
 /** Queues from code, and `keepDead`, on every store. */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect } from "bun:test";
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import {
   createJobs,
@@ -17,6 +17,7 @@ import { defaultSettings } from "../../../src/define/queue.ts";
 import { createClient } from "../../../src/http/clients/client.ts";
 import { createApp } from "../../../src/http/mod.ts";
 import { fail } from "../../core/workflow/app.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { STORES, type Store } from "../../support/workflow_stores.ts";
@@ -28,6 +29,7 @@ const numbered = (length: number, options = (_: number) => ({})) =>
   Array.from({ length }, (_, body) => ({ body, ...options(body) }));
 
 describe.each(Object.keys(STORES))("%s", (name) => {
+  const test = sharedTest(name, ["memory", "sqlite", "postgres"]);
   let store: Store;
   beforeAll(async () => {
     store = await STORES[name]!();

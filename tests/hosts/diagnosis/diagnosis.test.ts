@@ -81,7 +81,11 @@ describe.each(CELLS)("%s, %s:", (broker, runner) => {
   const forRunner = (values) => values?.[runner] ?? values?.otherwise;
   const usesBrowser = sized(broker === "Redis" && runner === "cron", true);
 
-  test.each(Object.entries(CASES).filter(applies))("%s", async (name, given) => {
+  // In CI, each case has one runner on each broker. The browser's cell has all of its cases.
+  const isSampled = ([, { only = RUNNERS }], index) =>
+    broker === "Redis" && only.includes("cron") ? usesBrowser : only[index % only.length] === runner;
+
+  test.each(Object.entries(CASES).filter(sized(isSampled, applies)))("%s", async (name, given) => {
     await using stack = new AsyncDisposableStack();
     const queues = Object.entries(given.queues)
       .filter(applies)

@@ -9,6 +9,6 @@ registerBroker(
     return { EDDY_TEST_NATS: nats.url };
   },
   "deno",
-  // Only this run has the default options, without the index, so it has all cases.
-  1,
+  // Only this run has the default options, without the index, so it has a larger sample.
+  2,
 );

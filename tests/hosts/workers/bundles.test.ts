@@ -15,6 +15,7 @@ import { dirname, join, relative, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { buildPackage } from "../../support/build_package.ts";
 import { eventually } from "../../support/eventually.ts";
+import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
@@ -246,10 +247,13 @@ function variant(name: string, change: (source: string) => string): string {
   return file(`${name}.jsonc`);
 }
 
+/** The templates have Redis and objects too. */
+const SAMPLE = EXAMPLES.filter(({ name }) => !/Redis$|Redis on|objects/.test(name));
+
 const kilobytes = (bytes: number) => `${(bytes / 1000).toFixed(1)} kB`;
 
 describe("wrangler deploy --dry-run", () => {
-  for (const { name, config, rooms } of [...TEMPLATES, ...EXAMPLES]) {
+  for (const { name, config, rooms } of [...TEMPLATES, ...sized(SAMPLE, EXAMPLES)]) {
     test(`builds ${name} with only the modules that it uses`, async () => {
       const bundle = await build(config());
       console.log(`${name}: ${kilobytes(bundle.bytes)}, ${kilobytes(bundle.compressedBytes)} after gzip`);

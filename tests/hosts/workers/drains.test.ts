@@ -1,6 +1,7 @@
 // needs: redis, nats, postgres
 /** With the binding `EDDY_DRAINS`, jobs run once, and without a cron. No test here fires one. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { BROKERS, deploy, TOKEN } from "./drains_app.ts";
@@ -54,7 +55,8 @@ describe.each(Object.keys(BROKERS))("on %s", (kind) => {
     ...(kind === "Postgres" && { transaction: (name) => app.call("inTransaction", "mails", { name }) }),
   };
 
-  test.each(Object.keys(LATER))("a %s needs no cron", async (name) => {
+  // The test beside a long job has all of these on each broker.
+  sharedTest(kind, Object.keys(BROKERS)).each(Object.keys(LATER))("a %s needs no cron", async (name) => {
     await LATER[name](name);
     await app.saw(name);
   });

@@ -5,6 +5,7 @@ import { commandsOf } from "../../../bench/support/redis_cost.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { TOLERATED_OUTAGE_MS } from "../../../src/loop/outage.ts";
 import { startNats } from "../../support/nats_server.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { BROKERS, deploy, TOKEN } from "./drains_app.ts";
@@ -34,6 +35,7 @@ async function enqueueOutside({ broker }, name) {
 }
 
 describe.each(["Redis", "NATS"])("on %s", (kind) => {
+  const test = sharedTest(kind, ["Redis", "NATS"]);
   test("a lone job takes one request to the object, and writes no row", async () => {
     await using broker = await BROKERS[kind]();
     await using app = await deploy(broker, { vars: ONE_QUEUE });

@@ -1,5 +1,6 @@
 /** The cases that both templates for Workers pass on the free plan. */
 import { expect, test } from "bun:test";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 import { startTemplate, type TemplateOptions } from "./free_plan.ts";
 import type { Calls } from "./free_plan_worker.ts";
@@ -8,26 +9,34 @@ import type { Calls } from "./free_plan_worker.ts";
 const jobs = (length: number, by: NonNullable<Calls["by"]> = "fetch") =>
   Array.from({ length }, (_, index) => ({ calls: 1 + (index % 3), by }));
 
-export function freePlanCases(store: () => TemplateOptions) {
+export function freePlanCases(kind: "objects" | "Redis", store: () => TemplateOptions) {
+  const testOnOne = sharedTest(kind, ["Redis", "objects"]);
   const start = (options: TemplateOptions = {}) => startTemplate({ ...store(), ...options });
 
-  test("jobs with 1 to 3 plain fetch calls are all done, and no call is repeated or refused", async () => {
-    const [count, calls] = sized([100, 199], [1_000, 1_999]);
-    await using app = await start();
-    await app.enqueue(jobs(count));
-    expect(await app.finish()).toBe(0);
-    expect([new Set(app.calls).size, app.calls.length]).toEqual([calls, calls]);
-    expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
-  }, 180_000);
+  testOnOne(
+    "jobs with 1 to 3 plain fetch calls are all done, and no call is repeated or refused",
+    async () => {
+      const [count, calls] = sized([100, 199], [1_000, 1_999]);
+      await using app = await start();
+      await app.enqueue(jobs(count));
+      expect(await app.finish()).toBe(0);
+      expect([new Set(app.calls).size, app.calls.length]).toEqual([calls, calls]);
+      expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
+    },
+    180_000,
+  );
 
-  test.each(["sdk", "redirect"] as const)("calls by %s cost no attempt, and none is missed", async (by) => {
-    await using app = await start({ options: { maxAttempts: 1, concurrency: 8 } });
-    await app.enqueue([...jobs(12, by), { calls: 20, by }, { calls: 20, by }, ...jobs(30, by)]);
-    expect(await app.finish()).toBe(0);
-    expect(new Set(app.calls).size).toBe(124);
-  });
+  testOnOne.each(["sdk", "redirect"] as const)(
+    "calls by %s cost no attempt, and none is missed",
+    async (by) => {
+      await using app = await start({ options: { maxAttempts: 1, concurrency: 8 } });
+      await app.enqueue([...jobs(12, by), { calls: 20, by }, { calls: 20, by }, ...jobs(30, by)]);
+      expect(await app.finish()).toBe(0);
+      expect(new Set(app.calls).size).toBe(124);
+    },
+  );
 
-  test("requests that Eddy cannot see are learned", async () => {
+  testOnOne("requests that Eddy cannot see are learned", async () => {
     await using app = await start({ options: { leaseMs: 3_000 } });
     const refusalsOf = async (count: number, totalCalls: number) => {
       await app.enqueue(jobs(count, "binding"));
@@ -41,7 +50,7 @@ export function freePlanCases(store: () => TemplateOptions) {
     expect(new Set(app.calls).size).toBe(420);
   });
 
-  test.each([
+  testOnOne.each([
     { requestsPerJob: 3, concurrency: 8, queues: 1 },
     { requestsPerJob: 12, concurrency: 8, queues: 1 },
     { requestsPerJob: 3, concurrency: 1, queues: 3 },
@@ -58,7 +67,7 @@ export function freePlanCases(store: () => TemplateOptions) {
     expect(new Set(app.calls).size).toBe(app.calls.length);
   });
 
-  test("without the patch of fetch, job.fetch is still counted", async () => {
+  testOnOne("without the patch of fetch, job.fetch is still counted", async () => {
     await using app = await start({ jobs: { patchFetch: false }, options: { maxAttempts: 1 } });
     await app.enqueue(jobs(60, "job"));
     expect(await app.finish()).toBe(0);
@@ -93,7 +102,7 @@ export function freePlanCases(store: () => TemplateOptions) {
     expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
   });
 
-  test("a free slot takes a new job while another runs", async () => {
+  testOnOne("a free slot takes a new job while another runs", async () => {
     const second = Promise.withResolvers<void>();
     const onCall = async () => {
       if (app.calls.length > 1) return second.resolve();
@@ -107,7 +116,7 @@ export function freePlanCases(store: () => TemplateOptions) {
     expect(app.calls).toHaveLength(2);
   });
 
-  test("handlers leave one of the six connections to the broker", async () => {
+  testOnOne("handlers leave one of the six connections to the broker", async () => {
     const five = Promise.withResolvers<void>();
     let open = 0;
     let most = 0;

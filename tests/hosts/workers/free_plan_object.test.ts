@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import { startTemplate } from "./free_plan.ts";
 import { freePlanCases } from "./free_plan_cases.ts";
 
-freePlanCases(() => ({}));
+freePlanCases("objects", () => ({}));
 
 test("jobs with 60 calls finish, with or without steps, and repeat none", async () => {
   await using app = await startTemplate({ options: { maxAttempts: 1 } });

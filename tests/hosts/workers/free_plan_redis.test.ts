@@ -15,7 +15,7 @@ beforeAll(async () => {
 afterAll(() => redis?.stop());
 beforeEach(() => redis.server.command("FLUSHALL"));
 
-freePlanCases(() => ({ redis: redis.gateway }));
+freePlanCases("Redis", () => ({ redis: redis.gateway }));
 
 test("a job with 60 calls dies and says why, but finishes if it has steps", async () => {
   await using app = await startTemplate({ redis: redis.gateway, options: { maxAttempts: 2 } });

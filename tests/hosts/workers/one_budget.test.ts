@@ -4,6 +4,7 @@ import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { until } from "../../support/until.ts";
 import { Workerd } from "../../support/workerd.ts";
 
@@ -38,6 +39,7 @@ async function start(broker, options = {}) {
 }
 
 describe.each(["Redis over HTTP", "NATS"])("a free cron on %s", (broker) => {
+  const test = sharedTest(broker, ["Redis over HTTP", "NATS"]);
   test("drains with the requests that its own work leaves", async () => {
     await using app = await start(broker);
     expect(await app.cron("enqueue=25 drain")).toBeGreaterThan(0);

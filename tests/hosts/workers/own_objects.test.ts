@@ -1,6 +1,7 @@
 // needs: redis, nats
 /** Queues with objects of their own, on the free plan and without a fault. Only the first test fires a cron. */
-import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, afterEach, beforeAll, describe, expect } from "bun:test";
+import { sharedTest } from "../../support/shared_test.ts";
 import { until } from "../../support/until.ts";
 import { BROKERS } from "./drains_app.ts";
 import { deployObjects, jobsNamed, named } from "./own_objects_app.ts";
@@ -18,6 +19,7 @@ const QUEUES = {
 const objects = { calls: 5, wide: 3, single: 20, limited: 10, rated: 10, ordered: 4, "a:b": 1, runs: 2 };
 
 describe.each(["Redis", "NATS"])("on %s", (kind) => {
+  const test = sharedTest(kind, ["Redis", "NATS"]);
   let broker: AsyncDisposable;
   let app: Awaited<ReturnType<typeof deployObjects>>;
   const woken = async (queue) => (await app.call("woken")).filter((name) => name.startsWith(queue));

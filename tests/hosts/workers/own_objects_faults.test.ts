@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { commandsOf } from "../../../bench/support/redis_cost.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { until } from "../../support/until.ts";
 import { BROKERS } from "./drains_app.ts";
 import { deployObjects, jobsNamed, named } from "./own_objects_app.ts";
@@ -13,6 +14,7 @@ const QUEUES = { mails: {}, calls: { concurrency: 8, lease: "4s" } };
 const objects = { calls: 4 };
 
 describe.each(["Redis", "NATS"])("on %s", (kind) => {
+  const test = sharedTest(kind, ["Redis", "NATS"]);
   test("every job runs after lost pokes and crashed objects", async () => {
     await using broker = await BROKERS[kind]();
     await using app = await deployObjects(broker, QUEUES, { objects });

@@ -24,7 +24,7 @@ const COUNTS: Record<CellName, number> = {
   nats: EXPECTED.nats,
 };
 /** These run a sample in CI. Redis runs all cases on Bun, and the object's SQLite in its own cell. */
-const STRIDES: Partial<Record<CellName, number>> = { "durable object": SAMPLE_STRIDE, redis: 2 };
+const STRIDES: Partial<Record<CellName, number>> = { "durable object": SAMPLE_STRIDE, redis: SAMPLE_STRIDE };
 const CELL_TIMEOUT_MS = 600_000;
 
 export const CELL_WORKER = {

@@ -3,12 +3,13 @@
  * Crons on the free plan work off a backlog, and nothing fails. A job that a cron cuts short repeats its
  * effect in a later one. The receiver counts the effects, and the broker counts the jobs that have ended.
  */
-import { describe, expect, test } from "bun:test";
+import { describe, expect } from "bun:test";
 import { join } from "node:path";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { seededRandom } from "../../../runtimes/simulated.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
 
@@ -94,6 +95,7 @@ async function runCrons({ env, broker }, workload, slots) {
 }
 
 describe.each(Object.keys(BROKERS))(`${CRONS} free crons on %s`, (name) => {
+  const test = sharedTest(name, Object.keys(BROKERS));
   test.each(WORKLOADS)(
     "finish the jobs that they start, with any number of slots: $name",
     async (workload) => {

@@ -1,8 +1,9 @@
 // needs: redis, nats
 /** The guide's app does what the guide says, on both hosts and both brokers. */
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, setDefaultTimeout } from "bun:test";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { until } from "../../support/until.ts";
 import { commandWith } from "./files.ts";
 import { HOSTS, startShop } from "./shop.ts";
@@ -17,6 +18,7 @@ const BROKERS = {
 };
 
 describe.each(HOSTS)("%s", (host) => {
+  const test = sharedTest(host, HOSTS.toReversed());
   test.each(Object.entries(BROKERS))("runs the shop on %s", async (_, startBroker) => {
     await using stack = new AsyncDisposableStack();
     const slow = { ...Promise.withResolvers(), held: 0 };

@@ -10,6 +10,7 @@ import jsr from "../../../deno.json" with { type: "json" };
 import { NODE } from "../../hosts/node/process.ts";
 import { accessibilityFaults, openPage, startBrowser } from "../../support/browser.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
+import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
@@ -195,36 +196,41 @@ test("on workerd, with the limits of the free plan", async () => {
   expect((await workerd.records()).filter(({ refused, error }) => refused > 0 || error !== null)).toEqual([]);
 }, 300_000);
 
-test("on Node with Postgres", async () => {
-  await using stack = new AsyncDisposableStack();
-  const cwd = stack.adopt(mkdtempSync(join(tmpdir(), "eddy-chat-")), (path) =>
-    rmSync(path, { recursive: true }),
-  );
-  const postgres = stack.adopt(await startPostgres(), (one) => one.stop());
-  symlinkSync(join(ROOT, "node_modules"), join(cwd, "node_modules"));
-  const imports = { serve: join(import.meta.dir, "node_server.ts"), chats: join(TEMPLATE, "worker.ts") };
-  const lines = Object.entries(imports).map(
-    ([name, path]) => `import { ${name} } from ${JSON.stringify(path)};`,
-  );
-  await Bun.write(join(cwd, "main.ts"), `${lines.join("")} await serve(chats);`);
-  const built = await Bun.build({
-    entrypoints: [join(cwd, "main.ts")],
-    target: "node",
-    packages: "bundle",
-    plugins: [
-      {
-        name: "node",
-        setup: (build) =>
-          void build.onResolve({ filter: /^eddy\/workers$/ }, () => ({
-            path: join(ROOT, "runtimes/app/workers/elsewhere.ts"),
-          })),
-      },
-      source,
-    ],
-  });
-  await Bun.write(join(cwd, "main.mjs"), built.outputs[0]!);
-  const env = { ...process.env, EDDY_BROKER: postgres.url, EDDY_TOKEN: "secret" };
-  const child = stack.use(Bun.spawn([NODE, "main.mjs"], { cwd, env, stderr: "inherit" }));
-  const { value } = await child.stdout.getReader().read();
-  await expectChat(new TextDecoder().decode(value).trim());
-}, 300_000);
+// The page and the conversation are the same, so CI leaves this host out.
+test.each(sized([], ["Node with Postgres"]))(
+  "on %s",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const cwd = stack.adopt(mkdtempSync(join(tmpdir(), "eddy-chat-")), (path) =>
+      rmSync(path, { recursive: true }),
+    );
+    const postgres = stack.adopt(await startPostgres(), (one) => one.stop());
+    symlinkSync(join(ROOT, "node_modules"), join(cwd, "node_modules"));
+    const imports = { serve: join(import.meta.dir, "node_server.ts"), chats: join(TEMPLATE, "worker.ts") };
+    const lines = Object.entries(imports).map(
+      ([name, path]) => `import { ${name} } from ${JSON.stringify(path)};`,
+    );
+    await Bun.write(join(cwd, "main.ts"), `${lines.join("")} await serve(chats);`);
+    const built = await Bun.build({
+      entrypoints: [join(cwd, "main.ts")],
+      target: "node",
+      packages: "bundle",
+      plugins: [
+        {
+          name: "node",
+          setup: (build) =>
+            void build.onResolve({ filter: /^eddy\/workers$/ }, () => ({
+              path: join(ROOT, "runtimes/app/workers/elsewhere.ts"),
+            })),
+        },
+        source,
+      ],
+    });
+    await Bun.write(join(cwd, "main.mjs"), built.outputs[0]!);
+    const env = { ...process.env, EDDY_BROKER: postgres.url, EDDY_TOKEN: "secret" };
+    const child = stack.use(Bun.spawn([NODE, "main.mjs"], { cwd, env, stderr: "inherit" }));
+    const { value } = await child.stdout.getReader().read();
+    await expectChat(new TextDecoder().decode(value).trim());
+  },
+  300_000,
+);

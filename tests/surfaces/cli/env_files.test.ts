@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { sharedTest } from "../../support/shared_test.ts";
 import { eddy, IMPORT_EDDY, RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
 
 const WORKER = `${IMPORT_EDDY}
@@ -7,6 +8,7 @@ const WORKER = `${IMPORT_EDDY}
 const FILES = { ".env": "A=env\nB=env\nC=$A", ".env.local": "B=local", one: "A=one\nB=one", two: "B=two" };
 
 describe.each([...RUNTIMES])("on %s", (runtime) => {
+  const test = sharedTest(runtime, ["node", "deno"]);
   async function seen(files: Parameters<typeof scratch>[0], flags: string[] = [], env = {}) {
     await using folder = await scratch({ ...files, "worker.ts": WORKER });
     await using command = new RunningCommand([...START[runtime], "drain", "--broker=memory:", ...flags], {

@@ -7,6 +7,7 @@ import { $ } from "bun";
 import { agentsFile } from "../../../runtimes/cli/init/agents_file.ts";
 import { ROOT } from "../../hosts/inside/process.ts";
 import { NODE } from "../../hosts/node/process.ts";
+import { sized } from "../../support/sized.ts";
 import { eddy, scratch } from "./process.ts";
 
 /** Runs `eddy init` with Bun, on a machine where only these programs are installed. */
@@ -20,6 +21,8 @@ async function initWith(installed: Record<string, string>) {
 }
 
 const NPM = Bun.which("npm")!;
+/** Bun packs faster than npm. */
+const ONLY_BUN = { PATH: dirname(process.execPath) };
 
 test("Node, if Bun only belongs to Eddy's checkout", async () => {
   const { out } = await initWith({ node: NODE, npm: NPM });
@@ -52,7 +55,8 @@ test("a folder with only npm's files, as after `npm install node`, is taken with
     folder.file("package.json"),
     '{ "name": "mine", "scripts": { "test": "exit 1", "lint": "x" }, "dependencies": { "node": "^24.0.0" } }',
   );
-  const init = () => eddy(["init", ".", "--template", "node"], { cwd: folder.path });
+  const init = () =>
+    eddy(["init", ".", "--template", "node"], { cwd: folder.path, env: sized(ONLY_BUN, {}) });
   expect(await init()).toMatchObject({ code: 0, out: expect.stringContaining("\n  npm install && npm run") });
   expect(await readdir(folder.path)).toContain("worker.ts");
   expect(await Bun.file(folder.file("package.json")).json()).toMatchObject({
@@ -67,7 +71,9 @@ test("a new git repository is taken, also through a link", async () => {
   await using folder = await scratch();
   await mkdir(folder.file("real/.git"), { recursive: true });
   await symlink(folder.file("real"), folder.file("link"));
-  expect(await eddy(["init", "link", "--template", "node"], { cwd: folder.path })).toMatchObject({ code: 0 });
+  expect(
+    await eddy(["init", "link", "--template", "node"], { cwd: folder.path, env: sized(ONLY_BUN, {}) }),
+  ).toMatchObject({ code: 0 });
   expect(await readdir(folder.file("real"))).toContain("worker.ts");
 });
 
@@ -99,9 +105,7 @@ test.each(readdirSync(`${ROOT}/templates`))(
   "%s gets AGENTS.md, and keeps secrets out of git",
   async (name) => {
     await using folder = await scratch();
-    // Bun packs faster than npm.
-    const env = { PATH: dirname(process.execPath) };
-    expect(await eddy(["init", ".", "--template", name], { cwd: folder.path, env })).toMatchObject({
+    expect(await eddy(["init", ".", "--template", name], { cwd: folder.path, env: ONLY_BUN })).toMatchObject({
       code: 0,
     });
     const agents = await Bun.file(folder.file("AGENTS.md")).text();

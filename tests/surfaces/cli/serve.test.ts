@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { ROOT } from "../../hosts/inside/process.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { until } from "../../support/until.ts";
 import { RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
 
@@ -188,7 +189,7 @@ describe.each(RUNTIMES)("%s", (runtime) => {
     });
   });
 
-  test.each([
+  sharedTest(runtime, RUNTIMES).each([
     ["await jobs.start(); await jobs.start();", 1],
     ["if (import.meta.main) await jobs.start();", 0],
   ])("a file with `%s` gets %d warnings", async (line, count) => {

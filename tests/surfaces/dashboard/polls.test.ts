@@ -4,6 +4,7 @@ import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { queuePoll } from "../../../src/http/dashboard/page/queue_poll.ts";
 import { openPage, startBrowser } from "../../support/browser.ts";
+import { sharedTest } from "../../support/shared_test.ts";
 import { eddy } from "../cli/warm_process.ts";
 import { costOfHour, deploy, meter, SERVERS, strand } from "./polls.ts";
 
@@ -29,6 +30,7 @@ async function shows(app, path, ...texts) {
 const expectPage = async (...given) => (await shows(...given)).close();
 
 describe.each(Object.keys(SERVERS))("%s", (name) => {
+  const test = sharedTest(name, Object.keys(SERVERS));
   test.each(["a cron", "EDDY_DRAINS"])(
     "with %s, a stranded queue is named, and its jobs stay closed",
     async (runner) => {

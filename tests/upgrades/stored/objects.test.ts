@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { Workerd } from "../../support/workerd.ts";
+import { leftOutOf } from "./left_out.ts";
 import { aiIn, hasWorkflows, ROOT, sampleOf, schedulesIn, unpack } from "./releases.ts";
 
 /** Starts the version in `root`, with the objects in `folder`. */
@@ -34,7 +35,9 @@ for (const [commit, cases] of sampleOf("objects")) {
   test(`objects: the jobs that ${commit} stored open and run`, async () => {
     using release = unpack(commit);
     const before = await deploy(release.root, release.root);
-    const stored = await before.json(hasWorkflows(commit) ? "/?workflows" : "/").finally(() => before.stop());
+    const leftOut = leftOutOf("objects", commit);
+    const body = JSON.stringify({ withWorkflows: hasWorkflows(commit), leftOut });
+    const stored = await before.json("/", { method: "POST", body }).finally(() => before.stop());
 
     let output = "";
     const today = await deploy(ROOT, release.root, (text) => {
@@ -42,7 +45,7 @@ for (const [commit, cases] of sampleOf("objects")) {
     });
     try {
       const checked = await today.json("/", { method: "POST", body: JSON.stringify(stored) });
-      expect(checked).toEqual({ passed: cases, failed: [] });
+      expect(checked).toEqual({ passed: cases - leftOut.length, failed: [] });
       // No request reaches this object. The alarm that the release has set wakes it.
       for (let n = 0; n < 1_800 && !output.includes("Ran the old job"); n++) await Bun.sleep(100);
       expect(output).toContain("Ran the old job");

@@ -37,7 +37,8 @@ export function workerOf(
     const version = { eddy, schedules, ai, broker, platform: { ...platform, limits } };
     if (env.VERSION === "today") return Response.json(await checkAll(version, await request.json()));
     await new CaseQueue(version, "inside").enqueue("the old job");
-    return Response.json(await storeAll(version, new URL(request.url).searchParams.has("workflows")));
+    const { withWorkflows, leftOut } = await request.json();
+    return Response.json(await storeAll(version, withWorkflows, leftOut));
   }
 
   return { Queue: workers.queueObject<Env>({ definition }), handler: { fetch } };

@@ -5,6 +5,7 @@
  */
 import { expect, test } from "bun:test";
 import type { Broker } from "../../../src/mod.ts";
+import { leftOutOf } from "./left_out.ts";
 import { hasWorkflows, load, ROOT, type Store, sampleOf, unpack } from "./releases.ts";
 import { checkAll, type Stored, storeAll } from "./scenario.ts";
 
@@ -27,12 +28,13 @@ export function testOnServer<Server extends { stop(): Promise<void> }, Adapter>(
         load(folder, connect(await import(`${folder}/adapters/${store}/mod.ts`), server));
 
       await using release = await open(root);
-      const stored = await storeAll(release, hasWorkflows(commit));
+      const leftOut = leftOutOf(store, commit);
+      const stored = await storeAll(release, hasWorkflows(commit), leftOut);
       await release.broker.close();
       await inspect?.(server, stored);
 
       await using today = await open(ROOT);
-      expect(await checkAll(today, stored)).toEqual({ passed: cases, failed: [] });
+      expect(await checkAll(today, stored)).toEqual({ passed: cases - leftOut.length, failed: [] });
     }, 300_000);
   }
 }

@@ -22,7 +22,11 @@ const ALL_CASES: typeof CASES = { ...UP_TO_0_6, ...CASES_0_7 };
 /** The result of `store` for each case that applied. */
 export type Stored = Record<string, unknown>;
 
-export async function storeAll(release: Version, withWorkflows: boolean): Promise<Stored> {
+export async function storeAll(
+  release: Version,
+  withWorkflows: boolean,
+  leftOut: readonly string[] = [],
+): Promise<Stored> {
   const { broker } = release;
   const methods = broker.queue("unused", SETTINGS);
   const has = (need: string) =>
@@ -34,7 +38,7 @@ export async function storeAll(release: Version, withWorkflows: boolean): Promis
   const cases: typeof CASES = derivesKeys(release) ? newer : older;
   const stored: Stored = {};
   for (const [name, { needs = [], except, codec, store }] of Object.entries(cases)) {
-    if (needs.every(has) && broker.name !== except)
+    if (needs.every(has) && broker.name !== except && !leftOut.includes(name))
       stored[name] = (await store(new CaseQueue(release, name, codec))) ?? null;
   }
   return JSON.parse(JSON.stringify(stored));
