@@ -76,7 +76,7 @@ export class Admin {
     const { names, consumers, clock, store } = this.#queue;
     const api = await this.#queue.api("sizes", timeoutMs);
     const [standing, dead, paused] = await Promise.all([
-      this.#look("sizes", timeoutMs, FEW_SUBJECTS),
+      this.#look("sizes", timeoutMs, FEW_SUBJECTS).then(withUnseenJobs),
       api.streamInfo(names.dead),
       isPaused(api, names),
     ]);
@@ -421,6 +421,24 @@ export class Admin {
     );
     return fresh.length;
   }
+}
+
+/** Corrects each `num_pending`, because the server confirms a message before its consumer counts it. */
+async function withUnseenJobs(standing: Standing): Promise<Standing> {
+  const { api, subjects } = standing;
+  const infos = new Map(standing.infos);
+  const correcting = [...infos].map(async ([consumer, info]) => {
+    const { kind, stream, subject } = consumer;
+    const { num_pending: seen, num_ack_pending: held, ack_floor, delivered } = info;
+    if (kind === "source" || (subjects.get(subject) ?? 0) <= seen + held) return;
+    // The surplus may be acked messages. A cluster removes those late, and a crashed server may keep them.
+    const [oldest] = await api.get(stream, [{ seq: 1, next_by_subj: subject }]);
+    if ((oldest?.sequence ?? 0) <= (held > 0 ? ack_floor : delivered).stream_seq) return;
+    const stored = (await api.subjects(stream, subject)).get(subject) ?? 0;
+    infos.set(consumer, { ...info, num_pending: Math.max(seen, stored - held) });
+  });
+  await allEnded(correcting);
+  return { ...standing, infos };
 }
 
 /** Returns the sequence after all messages that a consumer has delivered. */
