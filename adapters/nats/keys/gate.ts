@@ -106,7 +106,8 @@ export class KeyGate {
     let startAt = rate ? nextStartAt(last?.value, rate) : 0;
     let paced: number | undefined;
     for (const message of messages) {
-      message.isKeyFull = limit === 1 || (limit <= FEW_TURNS && turns.length >= limit);
+      // Under a rate, a verdict gives away no turn while this job is at the gate. So its claim has to.
+      message.isKeyFull = limit === 1 || (!rate && limit <= FEW_TURNS && turns.length >= limit);
       const { earliest, latest } = throttle.now();
       if (room <= 0) message.waitsFor = "turn";
       else if (rate === undefined || isUrgent(message.signals)) room -= 1;

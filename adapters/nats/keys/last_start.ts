@@ -40,18 +40,18 @@ export function nextStartAt(last: LastStart | undefined, rate: Rate): number {
   return isLooser(rate, last.rate) ? Math.min(last.nextAt, nextOfKeyAt(rate, last.at, last.at)) : last.nextAt;
 }
 
-/** Like `nextStartAt`, and stores a time that a looser rate has brought forward. */
-export async function readNextStart(
+/** Returns the key's last start, and stores a `nextAt` that a looser rate has brought forward. */
+export async function readLastStart(
   { store }: NatsQueueState,
   api: JetStreamApi,
   key: string,
   rate: Rate,
-): Promise<number> {
+): Promise<Pick<LastStart, "nextAt" | "by">> {
   const entry = await store.update<LastStart>(api, lastStartKey(key), (last) => {
     const nextAt = nextStartAt(last, rate);
     return last && nextAt < last.nextAt ? { ...last, nextAt } : undefined;
   });
-  return entry?.value.nextAt ?? 0;
+  return entry?.value ?? { nextAt: 0, by: "none" };
 }
 
 /** Returns until when to delay a job, so that it reaches the gate at `startAt`. 0 if it needs no delay. */

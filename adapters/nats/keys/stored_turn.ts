@@ -18,6 +18,8 @@ export interface KeyTurn {
   /** The record's turn while the job was in the line, and its message there. */
   readonly turn: number;
   readonly sequence: number;
+  /** Under a rate, names the key's last start at the time when the job was listed. */
+  readonly after?: string | undefined;
 }
 
 /** A `delayed` job keeps its turn, and so holds up its key. */

@@ -38,7 +38,7 @@ import {
   jobRecordKey,
 } from "../tracking/record.ts";
 import { readKeyRules } from "./key_limits.ts";
-import { pacedUntil, readNextStart } from "./last_start.ts";
+import { pacedUntil, readLastStart } from "./last_start.ts";
 import { firstInLine, leaveLine, someWaitingKeys, type WaitingJob } from "./line.ts";
 import { readLine } from "./read_line.ts";
 import { mayBeLarge, ReadyRecords } from "./ready_records.ts";
@@ -63,6 +63,8 @@ const MAX_BYTES = 1_048_576;
 const MAX_URGENT = 16;
 /** A key is advanced again after a job was delayed for longer, in case its rate was loosened meanwhile. */
 const LONG_DELAY_MS = 5_000;
+/** A job at the gate holds up its key for at most this many milliseconds, because its worker may have died. */
+const MAX_GATE_MS = 10_000;
 
 export interface Advance {
   readonly key: string;
@@ -185,11 +187,18 @@ export class KeyTurns {
       // `clear` leaves no tombstones in a full stream.
       const ended = new Set(changed.filter((one) => hasEnded(one) && !one.wasHeld).map(jobRecordKey));
       const unended = withOthers(entry?.value ?? [], returned).filter(({ job }) => !ended.has(job));
-      const [known, startAt = 0] = await Promise.all([
+      const [unfinished, last] = await Promise.all([
         this.#unfinished(api, unended, read, entry, isRepair),
-        perKey.rate && readNextStart(queue, api, key, perKey.rate),
+        perKey.rate && readLastStart(queue, api, key, perKey.rate),
         ...(early ?? []).map((stored) => read(jobRecordKey(identifyStored(names, stored)))),
       ]);
+      const known = await allEnded(
+        unfinished.map(async (one) =>
+          last && one.turn.after === last.by && (await this.#isAtGate(api, await read(one.turn.job)))
+            ? { ...one, stage: "ready" }
+            : one,
+        ),
+      );
       const kept = known
         .filter(({ stage }) => stage !== "running" || limit < Infinity)
         .map(({ turn }) => turn);
@@ -203,7 +212,10 @@ export class KeyTurns {
       const urgent = changed.filter(
         (one) => (rate ?? perKey.rate) && !perKey.ordered && one.message?.isInLine && isUrgent(one.signals),
       );
-      const joining = [...next.map(({ record }) => record), ...urgent].map((one) => turnOf(one, one.turn));
+      const joining = [...next.map(({ record }) => record), ...urgent].map((one) => ({
+        ...turnOf(one, one.turn),
+        after: last?.by,
+      }));
       const maxTurns = limit + (perKey.rate ? MAX_URGENT : 0);
       const turns = withOthers(kept, joining).slice(0, Math.max(maxTurns, kept.length));
       // In a stock, a write that only drops turns would make another worker's refill conflict.
@@ -211,6 +223,7 @@ export class KeyTurns {
       if (!isNeedless && !(await this.#write(api, entryKey, entry, turns))) continue;
 
       const atHand = [...head, ...next.map(({ stored }) => stored)];
+      const startAt = last?.nextAt ?? 0;
       const leaving = await this.#leaving(api, turns, { rules: perKey, startAt, read, atHand });
       const delayed = leaving.filter(({ dueAt }) => dueAt).length;
       return { leaving, ready: Math.max(0, ready + next.length - delayed), needsAck };
@@ -220,6 +233,15 @@ export class KeyTurns {
       api.verb,
       `Cannot ${api.verb}: a key of queue ${queue.name} has too many writers. Try again`,
     );
+  }
+
+  /**
+   * For a job whose start is not counted. True if a worker has claimed it, and may still delay it for the rate.
+   * The key's next job has to stay in line until then, or it could overtake this one.
+   */
+  async #isAtGate(api: JetStreamApi, entry: StoredEntry<JobRecord> | undefined): Promise<boolean> {
+    if (entry?.value.state !== "held" || isUrgent(entry.value.signals)) return false;
+    return entry.storedAt + MAX_GATE_MS > (await this.#queue.serverNow(api));
   }
 
   /** Returns the listed jobs that are still in the line, or delayed for longer than their rate asks. */

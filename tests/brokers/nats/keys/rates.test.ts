@@ -6,7 +6,8 @@ import { queue } from "../../../../runtimes/app/mod.ts";
 import { scratchJobs } from "../../../hosts/app/scratch.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { natsForFile } from "../../../support/nats_fixture.ts";
-import { DyingClient, kindsIn, sweep } from "../../../support/nats_state.ts";
+import { aged, DyingClient, kindsIn, sweep } from "../../../support/nats_state.ts";
+import { gated } from "../../../support/nats_tap.ts";
 import { sized } from "../../../support/sized.ts";
 import { eddy } from "../../../surfaces/cli/warm_process.ts";
 import { unpack } from "../../../upgrades/stored/releases.ts";
@@ -110,6 +111,75 @@ describe.each([...sized(["newest"], ["2.9", "newest"])])("nats-server %s", (vers
     await jobs.limitKey(calls, "a", undefined);
     await cronsUntil({}, 0, 0);
     expect(ran.sort()).toEqual(["a1", "a2", "a3", "a4", "a5"]);
+  });
+
+  /** Claims a job, and stalls before its start is counted. Returns a function that lets the claim end. */
+  async function stallAtGate({ name }) {
+    const [arrived, resumed] = [Promise.withResolvers(), Promise.withResolvers()];
+    const openWebSocket = gated(async (text) => {
+      if (!/^HPUB \S+\.start\./m.test(text)) return;
+      arrived.resolve();
+      await resumed.promise;
+    });
+    const worker = await nats.open(name, { openWebSocket }, { requestTimeoutMs: 30_000 });
+    const claiming = eventually(
+      () => take(worker),
+      ({ length }) => length > 0,
+    );
+    await Promise.race([arrived.promise, claiming]);
+    return () => Promise.all([resumed.resolve(), claiming]);
+  }
+
+  test.each([{ rate }, { rate, running: 3 }])(
+    "no job overtakes one whose start is not counted yet, with %j",
+    async (limit) => {
+      const { calls, jobs, ran, enqueue, cron } = scene();
+      await jobs.limitKey(calls, "a", limit);
+      await enqueue("a1");
+      const resume = await stallAtGate(calls);
+      await enqueue("a2", "a3");
+      await cron();
+      expect(ran).toEqual([]);
+      await resume();
+      await eventually(
+        () => jobs.find(calls, "a2"),
+        ({ state }) => state === "delayed",
+      );
+    },
+  );
+
+  test("a turn that ends while another job is at the gate goes to the next job", async () => {
+    const { calls, jobs, enqueue } = scene();
+    await jobs.limitKey(calls, "a", { running: 2 });
+    await enqueue("a1");
+    const worker = await nats.open(calls.name);
+    const [delivery] = await eventually(
+      () => take(worker),
+      ({ length }) => length > 0,
+    );
+    await jobs.limitKey(calls, "a", { rate, running: 2 });
+    await enqueue("a2", "a3");
+    const resume = await stallAtGate(calls);
+    await worker.settle([{ delivery, verdict: { kind: "ack" } }]);
+    await resume();
+    await eventually(
+      () => jobs.find(calls, "a3"),
+      ({ state }) => state === "delayed",
+    );
+  });
+
+  test("a worker that dies at the gate does not hold up its key for a whole lease", async () => {
+    const { calls, jobs, ran, enqueue, cron } = scene();
+    await jobs.limitKey(calls, "a", { rate: { jobs: 1, per: 1 } });
+    await enqueue("a1");
+    const resume = await stallAtGate(calls);
+    await appOn(nats.connect({ openWebSocket: aged })).enqueue(calls, 0, { id: "a2", key: "a" });
+    await eventually(
+      () => cron(),
+      () => ran.length > 0,
+    );
+    expect(ran).toEqual(["a2"]);
+    await resume();
   });
 
   test("runNow lets the job that is up next pass the rate, and a cancel gives its place to the next", async () => {
