@@ -170,7 +170,7 @@ export class TakenIds {
     if (later === undefined || !(await this.#keepsId(api, later.value))) return undefined;
     if (later.revision !== revision) return {};
     // A node of a cluster can lack a message for a while. So a kept id stays taken until the sweeper's visit.
-    const isInDoubt = api.session.isClustered && hasKeptId(value.uid) && value.state !== "dead";
+    const isInDoubt = api.session.isClustered && hasKeptId(value.uid);
     return isInDoubt && (await this.#records.withoutRevived(api, [later])).length > 0 ? {} : undefined;
   }
 
