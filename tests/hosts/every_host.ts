@@ -9,6 +9,7 @@ import type { BunPlugin } from "bun";
 import jsr from "../../deno.json" with { type: "json" };
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";
+import { shareOf } from "../support/share.ts";
 import { Workerd } from "../support/workerd.ts";
 import { RunningCommand, scratch } from "../surfaces/cli/process.ts";
 import { DENO } from "./deno/process.ts";
