@@ -11,6 +11,7 @@ import type { OutgoingJob } from "../enqueue/enqueue.ts";
 import { readEnvelope } from "../messages/envelope.ts";
 import { hasOwnId, identifyStored, isUidOf } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import type { StoredEntry } from "../state/store.ts";
 import { toToken } from "../streams/names.ts";
 import { hasEnded, isTracked, JOB, type JobRecord, jobRecordKey, trailOf } from "../tracking/record.ts";
 import type { JobEntry, JobRecords } from "../tracking/record_store.ts";
@@ -134,7 +135,8 @@ export class TakenIds {
       } else if (hasEnded(value)) await this.#records.finish(api, entry);
       else if (isTracked(value)) {
         if (!(await this.#records.lacksMessage(api, value))) return true;
-        if ((await this.#queue.store.read(api, key))?.revision !== revision) return true;
+        const later = await this.#queue.store.read<JobRecord>(api, key);
+        if (later?.revision !== revision || (await this.#isInDoubt(api, later))) return true;
       }
     }
     return false;
@@ -168,10 +170,13 @@ export class TakenIds {
     // The job has moved on to another message, or else it was purged.
     const later = await this.#queue.store.read<JobRecord>(api, key);
     if (later === undefined || !(await this.#keepsId(api, later.value))) return undefined;
-    if (later.revision !== revision) return {};
-    // A node of a cluster can lack a message for a while. So a kept id stays taken until the sweeper's visit.
-    const isInDoubt = api.session.isClustered && hasKeptId(value.uid);
-    return isInDoubt && (await this.#records.withoutRevived(api, [later])).length > 0 ? {} : undefined;
+    return later.revision !== revision || (await this.#isInDoubt(api, later)) ? {} : undefined;
+  }
+
+  /** A node of a cluster can lack a message for a while. So a kept id stays taken until the sweeper's visit. */
+  async #isInDoubt(api: JetStreamApi, entry: StoredEntry<JobRecord>): Promise<boolean> {
+    if (!api.session.isClustered || !hasKeptId(entry.value.uid)) return false;
+    return (await this.#records.withoutRevived(api, [entry])).length > 0;
   }
 
   async #keepsId(api: JetStreamApi, record: JobRecord): Promise<boolean> {

@@ -1,5 +1,6 @@
 // needs: nats, redis
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { job } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { queue } from "../../../runtimes/app/mod.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
@@ -7,6 +8,7 @@ import { NatsCluster } from "../../support/nats_cluster.ts";
 import { forgetMessageIds } from "../../support/nats_state.ts";
 import { Operator } from "../../support/nats_tap.ts";
 import { until } from "../../support/until.ts";
+import { WebSocketProxy } from "../../support/ws_proxy.ts";
 import { appOn, insist } from "./keys/apps.ts";
 
 const TIMEOUT_MS = 300_000;
@@ -53,6 +55,42 @@ test(
     await operator.api("STREAM.PURGE.EDDY_DEAD_hidden");
     await forgetMessageIds({ operator }, "hidden");
     expect(await enqueue()).toMatchObject({ duplicate: true });
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "a run's successor stays out if a cluster reports the message of a job with its id as missing",
+  async () => {
+    const broker = new NatsBroker({ url: urls, keepIds: true });
+    const jobs = stack.adopt(appOn(broker), (one) => one.close());
+    await insist(() => jobs.enqueue(queue("runs"), 1, { id: "a" }));
+    await operator.api("STREAM.PURGE.EDDY_JOBS_runs");
+    // Only a sender that has lost a race gets this far, so the test makes its call.
+    const port = broker.queue("runs", { leaseMs: 30_000, requestTimeoutMs: 30_000, dedupeWindowMs: 120_000 });
+    await insist(() => port.open());
+    const next = { ...job("a"), dedupe: true, replacesDone: { doneAt: 0 } };
+    expect(await insist(() => port.enqueue("late-sender", [next]))).toMatchObject([{ duplicate: true }]);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "an enqueue that outlasts the window stores one job for each id",
+  async () => {
+    const proxy = stack.adopt(await WebSocketProxy.start(Number(new URL(urls[0]).port)), (one) => one.stop());
+    const work = queue("twins", { dedupeWindow: 100 }).handle(() => {}, {
+      limits: { perKey: { ordered: true } },
+    });
+    const jobs = stack.adopt(appOn(new NatsBroker({ url: proxy.url, keepIds: true }), work), (one) =>
+      one.close(),
+    );
+    await insist(() => jobs.drain());
+    proxy.delay(50, 50);
+    // A cluster gets the jobs of an ordered key one by one.
+    const twins = Array(12).fill({ body: 1, id: "a", key: "k" });
+    await insist(() => jobs.enqueueMany(work, twins));
+    expect(await insist(() => jobs.counts(work))).toMatchObject({ ready: 1 });
   },
   TIMEOUT_MS,
 );
