@@ -69,7 +69,7 @@
  *
  * ## The code
  *
- * A job passes through `enqueue/`, and then through `claim.ts`, `leases.ts` and `settle.ts` in `delivery/`.
+ * A job passes through `enqueue/`, then `claim.ts`, `claim_registry.ts` (renewals) and `settle.ts`.
  * `tracking/`, `schedules/`, `limits/`, `keys/` and `ids/` build on the compare-and-set of `state/`.
  *
  * Requests use the core API of nats.ws. Its JetStream client gives each request a timer of its own, and

@@ -21,15 +21,15 @@
  * - `appended:ID` (list): texts that were appended to the jobs of a lease. See `scripts/delivery/saves.ts`.
  * - `verdict:ID` (string, expires): a verdict that waits for room. See `scripts/delivery/set_aside.ts`.
  * - `history` (list): the entries of the queue's history.
- * - `delayed:ids`, `returned:ids` and `lines:ids` (sorted sets): indexes by id. See `ids/id_index.ts`.
+ * - `delayed:ids`, `returned:ids` and `lines:ids` (sorted sets): indexes by id. See `id_index.ts`.
  * - `leases` (sorted set): lease ids by deadline.
  * - `dead` (hash), `dead:order` and `dead:ids` (sorted sets): dead letters, their order, and an index by job
  *   id.
  * - `done:ID` (string, expires) and `done` (sorted set): finished jobs that were kept, and their order.
  * - `members:ID` (hash), `groups` and `pending` (sorted sets): groups. See `scripts/messages/groups.ts`.
- * - `records` (hash), `records:names` and `records:due` (sorted sets): see `storage/queue_records.ts`.
+ * - `records` (hash), `records:names` and `records:due` (sorted sets): see `queue_records.ts`.
  * - `records:run:ID:` (hash) and `records:runs` (sorted set): the pages of each run, and the runs with pages.
- * - `tail:NAME` (string): the saved text and the body of a run that is not held. See `storage/tails.ts`.
+ * - `tail:NAME` (string): the saved text and the body of a run that is not held. See `tails.ts`.
  * - `group:ID` (string, expires): the counter of `FollowUp.group`.
  * - `id:ID` and `request:ID` (strings): known job ids and enqueues, against duplicates. If the id is only
  *   taken while its job waits, `id:ID` is a list with the job.

@@ -7,15 +7,15 @@
  * A job goes this way:
  *
  * 1. **Claim.** A slot is free, so `planClaim` in decide.ts asks for up to 250 ms of work for it: one job at
- *    first, and at most 16 (claim_size.ts, prefetch.ts). The consumer sends the request (requests.ts).
- * 2. **Lease.** The reply reaches `QueueConsumer.#claimed`. `QueueState.addJobs` holds its jobs under one
+ *    first, and at most 16 (claim_size.ts, prefetch.ts). The consumer sends the request (send_request.ts).
+ * 2. **Lease.** The reply reaches `QueueConsumer.#onClaimed`. `QueueState.addJobs` holds its jobs under one
  *    lease, which counts from when the claim was sent. The runner admits them, and they wait for a slot.
  * 3. **Start.** `planStart` picks the next job, and `Runner.start` calls its handler.
  * 4. **Renewal.** `planOverdue` renews the lease after a third of its time (lease_times.ts). If the lease is
  *    lost all the same, its handlers are aborted, and the broker delivers its jobs again.
  * 5. **Verdict.** The handler ends, and the runner adds an ack, a retry or a dead letter to the state.
  *    `verdictsDueAt` lets it wait for the next claim, so that one request does both.
- * 6. **Settled.** The broker confirms the verdict, and `QueueConsumer.#settled` forgets the job. The lease
+ * 6. **Settled.** The broker confirms the verdict, and `QueueConsumer.#onSettled` forgets the job. The lease
  *    ends with its last job.
  *
  * A worker goes on until {@linkcode Loop.stop}. A drain is the same loop with a budget (budget/budget.ts),

@@ -28,7 +28,7 @@ test("no text names an option that has a duration in its place", () => {
 test("only the deprecated calls themselves name a deprecated call", () => {
   const calls =
     /\b(defineWorker|startWorker|testWorker|createWorkersHandler|createCronHandler|new (Producer|Schedules))\b|\ba Producer\b|renew: false|demo --broker/;
-  expect(placesWith(calls, /compat|app_definition/)).toEqual([]);
+  expect(placesWith(calls, /compat|options.definition/)).toEqual([]);
   // These are about jobs that use `job.step` already.
   const ofJobStep = /^src\/(compat\/|job\/saved|workflow\/check_queues|worker\/(active_job|verdicts))/;
   expect(placesWith(/\bjob\.(step|sleep|waitFor|invoke)\b/, ofJobStep)).toEqual([]);

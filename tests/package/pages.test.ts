@@ -108,7 +108,7 @@ test("source files that are named exist", async () => {
   const named = pages.flatMap(({ path, text }) =>
     [
       ...text.matchAll(
-        /`((?:src|adapters|runtimes|examples|tests|worker|job|workflow|producer|define)\/[\w/.]+)`/g,
+        /`((?:src|adapters|runtimes|examples|tests|worker|job|workflow|producer|doctor|define)\/[\w/.]+)`/g,
       ),
     ].map(([, file = ""]) => ({ path, file })),
   );
