@@ -26,7 +26,7 @@ export async function startShop(
     await scratch({
       ...files,
       "package.json": readFileSync(join(ROOT, "templates/bun/package.json")),
-      "stand-in.ts": files["stand-in.ts"].replace(
+      "stand-in.ts": (files["stand-in.ts"] as string).replace(
         '9000, "127.0.0.1"',
         '0, "127.0.0.1", function () { console.log("http://127.0.0.1:" + this.address().port + "/") }',
       ),
