@@ -9,7 +9,8 @@ import { type RedisServer, startRedis } from "../../support/redis_server.ts";
 import { sized } from "../../support/sized.ts";
 import { shop } from "./shop.ts";
 
-const scratch = scratchJobs();
+// On a busy disk, SQLite blocks this process, and the other partitions' requests time out.
+const scratch = scratchJobs(process.env.TEST_SERVERS_FOLDER);
 let postgres: PostgresServer;
 let one: RedisServer;
 let two: RedisServer;

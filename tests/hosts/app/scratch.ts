@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createJobs, type Jobs } from "../../../runtimes/app/mod.ts";
 
-export function scratchJobs() {
+export function scratchJobs(parent = tmpdir()) {
   const env = { ...process.env };
   const created: Jobs[] = [];
   const scratch = {
@@ -17,7 +17,7 @@ export function scratchJobs() {
     },
   };
   beforeEach(() => {
-    scratch.folder = mkdtempSync(join(tmpdir(), "eddy-app-"));
+    scratch.folder = mkdtempSync(join(parent, "eddy-app-"));
     process.env.EDDY_BROKER = `sqlite:${scratch.folder}/jobs.sqlite`;
   });
   afterEach(async () => {
