@@ -64,6 +64,7 @@ const START_ONE =
   "Start a worker, or check that the cron runs and drains this queue. If it throws, its log has the error";
 const ADD_HANDLER =
   "Start the worker that has one, or add the queue to queues in createJobs. If it is another app's, leave it";
+const OUTWAIT = "Wait. If your app keeps pausing it for a service's quota, raise that quota or enqueue less";
 const BIND_DRAINS =
   "export a class that extends jobs.QueueObject. In wrangler's settings, bind it as EDDY_DRAINS, list it in a " +
   "migration's new_sqlite_classes, and keep the cron";
@@ -123,8 +124,10 @@ type Why = readonly [cause: QueueDiagnosis["cause"], why: string, fix: string];
 
 function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now: number): Why {
   const { name, concurrency, lastAt, lastEndAt, connectionWaitAt, lastDrain, abandoned } = facts;
-  const { held, paused, rules } = sizes;
+  const { held, paused, pauseEndsInMs, rules } = sizes;
   if (concurrency === 0) return ["no-handler", "This app has no handler for the queue", ADD_HANDLER];
+  if (paused && pauseEndsInMs !== undefined)
+    return ["paused", `The queue is paused, and resumes by itself in ${timeSpan(pauseEndsInMs)}`, OUTWAIT];
   if (paused) return ["paused", "The queue is paused", `Resume it, for example with \`eddy resume ${name}\``];
 
   const drained = lastDrain ? lastDrainWords(lastDrain, now) : "No drain has been recorded for this queue";

@@ -34,6 +34,7 @@ async function app(times: readonly number[], options = {}, delay = 0, videoTimes
     start: () => platform.run(startWorker(definition, { broker, platform })),
     drain: (budget) => platform.run(drain(definition, { broker, platform, budget })),
     add: () => producer.enqueue(mails, 10),
+    pause: (options) => producer.pauseQueue(mails, options),
     diagnosis: () => diagnosisIn(definition, broker),
     /** Returns the diagnosis of another app on the same broker. */
     diagnosisElsewhere: () =>
@@ -59,6 +60,19 @@ test("a long job within its timeout gets no warning", async () => {
   await start();
   await pass(15);
   expect([warnings, await diagnosis()]).toEqual([[], undefined]);
+});
+
+test("a timed pause says when it ends, and only an endless one asks for a resume", async () => {
+  const { pass, pause, diagnosis } = await app([10]);
+  await pass(7);
+  await pause({ for: "15s" });
+  expect(await diagnosis()).toEqual({
+    cause: "paused",
+    message: expect.stringContaining("resumes by itself in 15 s"),
+    fix: expect.not.stringMatching(/resume/i),
+  });
+  await pause({});
+  expect((await diagnosis()).fix).toContain("eddy resume mails");
 });
 
 test("a delayed job is late from its due time", async () => {

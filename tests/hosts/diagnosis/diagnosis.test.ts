@@ -6,7 +6,7 @@ import { CAUSES, FAULTS } from "../../../src/worker/diagnosis/causes.ts";
 import { openPage, startBrowser } from "../../support/browser.ts";
 import { eventually } from "../../support/eventually.ts";
 import { sized } from "../../support/sized.ts";
-import { sees } from "../../surfaces/dashboard/reading.ts";
+import { sees, textsOf } from "../../surfaces/dashboard/reading.ts";
 import { CASES, RUNNERS } from "./cases.ts";
 import { BROKERS, deploy } from "./deploy.ts";
 
@@ -63,6 +63,7 @@ async function expectOnPage(origin, texts, name) {
     await page.waitForSelector(".concerns h1, [role=alert]");
     await page.$$eval(".concerns > button", (all) => all[0]?.click());
     for (const text of texts) await sees(page, text, ".concerns, [role=alert]");
+    expect((await textsOf(page, ".diagnosis")).join()).not.toContain("`");
     if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png` });
   } finally {
     await page.browserContext().close();

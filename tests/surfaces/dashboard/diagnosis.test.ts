@@ -1,7 +1,7 @@
 // needs: browser, redis, nats
 /** How the pages show the last drain, a diagnosis and its end. `tests/hosts/diagnosis` has all causes. */
 import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { createJobs, every, queue } from "../../../runtimes/app/mod.ts";
 import { CHECK_NAMES } from "../../../src/doctor/doctor.ts";
 import { startGateway } from "../../../tools/gateway/gateway.ts";
 import { accessibilityFaults, openPage, startBrowser } from "../../support/browser.ts";
@@ -52,9 +52,9 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
     const ran: string[] = [];
     const handler = ({ id }) => void ran.push(id);
 
-    function deploy() {
+    function deploy(options = {}) {
       const queues = [queue(`${name}-idle`).handle(() => {}), queue(name).handle(handler)];
-      const jobs = createJobs({ queues, broker: url, log() {}, grace: 0 });
+      const jobs = createJobs({ queues, broker: url, log() {}, grace: 0, ...options });
       stack.defer(() => jobs.close());
       const fetch = jobs.dashboard({ authorize: () => true });
       const server = stack.adopt(Bun.serve({ port: 0, hostname: "127.0.0.1", fetch }), (one) =>
@@ -121,6 +121,17 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
     await sees(page, "A drain runs jobs");
     expect(await textsOf(page, ".last-drain")).toEqual([expect.stringMatching(ended)]);
     expect(await app.health()).toBe(200);
+  });
+
+  test("a queue's pause shows its end, also beside its schedules", async () => {
+    const { deploy, mails } = scene();
+    const app = deploy({ schedules: [every("digest", "24h", mails, 1)] });
+    await app.jobs.scheduled();
+    await app.jobs.pauseQueue(mails, { for: "3d" });
+    const page = await app.open();
+    await sees(page, "paused, for 3 days", ".chip");
+    await click(page, "Schedules");
+    await sees(page, "queue paused, for 3 days", ".schedules li");
   });
 
   test("an expired login, and the worker that it has stopped", async () => {

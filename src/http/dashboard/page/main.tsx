@@ -167,7 +167,7 @@ function Page({ board, route: { path, query }, range, isStale }: PageProps) {
   if (section === undefined) return <QueuesPage board={board} range={range} isStale={isStale} />;
   if (section === "runs" && tab !== "") return <JobPage key={`${name}/${tab}`} queue={name} id={tab} />;
   if (section === "runs") return <RunsPage query={query} queues={names} />;
-  if (section === "schedules") return <SchedulesPage queues={names} />;
+  if (section === "schedules") return <SchedulesPage queues={served} />;
   if (section === "drains") return <DrainsPage board={board} />;
   if (section === "api") return <ApiPage queue={names[0]} />;
   if (section === "find") return <FindPage key={search} queues={served} text={search} />;

@@ -27,6 +27,7 @@ import { Diagnosis, LastDrainLine } from "../parts/diagnosis.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Keys } from "../parts/keys.tsx";
 import { NoHistory } from "../parts/no_history.tsx";
+import { PauseChip } from "../parts/pause.tsx";
 import { Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
@@ -75,11 +76,7 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
           <a href={linkTo([])}>Queues</a> <Icon name="right" />
         </p>
         <h1 tabIndex={-1}>{name}</h1>
-        {sizes?.paused === true && (
-          <span class="chip">
-            paused{sizes.pauseEndsInMs !== undefined && `, for ${duration(sizes.pauseEndsInMs)}`}
-          </span>
-        )}
+        <PauseChip sizes={sizes} />
         {state === undefined ? (
           <QueueActions queue={queue} />
         ) : (
@@ -108,7 +105,7 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
           onJobs={setJobs}
         />
       ) : tab === "schedules" ? (
-        <ScheduleTable queues={[name]} />
+        <ScheduleTable queues={[queue]} />
       ) : queue.error === undefined ? (
         <Overview board={board} queue={queue} range={range} />
       ) : (

@@ -9,6 +9,7 @@ import { type Board, type BoardQueue, failedAttempts, requestsPerJob, summed } f
 import { average, count, duration } from "../format.ts";
 import { Chart, Range, type RangeProps, Spark } from "../parts/chart.tsx";
 import { NoHistory } from "../parts/no_history.tsx";
+import { PauseChip } from "../parts/pause.tsx";
 import { ProblemList } from "../parts/problems.tsx";
 import { SearchField } from "../parts/search_field.tsx";
 import { type Figure, Totals } from "../parts/totals.tsx";
@@ -178,7 +179,7 @@ function QueueRow({ queue, columns }: { readonly queue: BoardQueue; readonly col
         <a class="row" href={linkTo(["queues", name])}>
           {name}
         </a>
-        {sizes?.paused === true && <span class="chip">paused</span>}
+        <PauseChip sizes={sizes} />
         {queue.declared === false && <span class="chip">not declared</span>}
         {queue.error !== undefined && <span class="chip">unreadable</span>}
         {history !== undefined && <Spark values={history.done.slice(0, -1)} />}

@@ -7,12 +7,13 @@ import type { JSX } from "preact";
 import type { ScheduleDetails } from "../../../../schedules/details.ts";
 import { useCanChange } from "../access.ts";
 import { changeSchedule, removeSchedule } from "../actions.tsx";
-import { queuePath, usePolled } from "../api.ts";
+import { type Queue, queuePath, usePolled } from "../api.ts";
 import { clock, fromNow, isoTime } from "../format.ts";
 import { Icon } from "../parts/icon.tsx";
+import { PauseChip } from "../parts/pause.tsx";
 import { linkTo } from "../route.ts";
 
-export function SchedulesPage({ queues }: { readonly queues: readonly string[] }): JSX.Element {
+export function SchedulesPage({ queues }: { readonly queues: readonly Queue[] }): JSX.Element {
   return (
     <>
       <h1 tabIndex={-1}>Schedules</h1>
@@ -24,18 +25,23 @@ export function SchedulesPage({ queues }: { readonly queues: readonly string[] }
 /** Schedules change rarely, and each queue is a request. */
 const POLL_MS = 10_000;
 
-export function ScheduleTable({ queues }: { readonly queues: readonly string[] }): JSX.Element {
+export function ScheduleTable({ queues }: { readonly queues: readonly Queue[] }): JSX.Element {
   return (
     <div class="schedules">
-      {queues.map((queue) => (
-        <QueueSchedules key={queue} queue={queue} isOnly={queues.length === 1} />
+      {queues.map(({ queue, sizes }) => (
+        <QueueSchedules key={queue} queue={queue} sizes={sizes} isOnly={queues.length === 1} />
       ))}
       <p class="empty">{queues.length === 1 ? "The queue has" : "There are"} no schedules.</p>
     </div>
   );
 }
 
-function QueueSchedules({ queue, isOnly }: { readonly queue: string; readonly isOnly: boolean }) {
+interface QueueProps extends Pick<Queue, "queue" | "sizes"> {
+  /** True if all schedules on the page are of this queue. */
+  readonly isOnly: boolean;
+}
+
+function QueueSchedules({ queue, sizes, isOnly }: QueueProps) {
   const { data, error } = usePolled<{ schedules: readonly ScheduleDetails[] }>(
     queuePath(queue, "schedules"),
     POLL_MS,
@@ -53,20 +59,14 @@ function QueueSchedules({ queue, isOnly }: { readonly queue: string; readonly is
       )}
       <ul>
         {data?.schedules.map((schedule) => (
-          <Schedule key={schedule.name} queue={queue} isOnly={isOnly} {...schedule} />
+          <Schedule key={schedule.name} queue={queue} sizes={sizes} isOnly={isOnly} {...schedule} />
         ))}
       </ul>
     </>
   );
 }
 
-interface ScheduleProps extends ScheduleDetails {
-  readonly queue: string;
-  /** True if all schedules on the page are of this queue. */
-  readonly isOnly: boolean;
-}
-
-function Schedule({ queue, isOnly, ...schedule }: ScheduleProps) {
+function Schedule({ queue, sizes, isOnly, ...schedule }: QueueProps & ScheduleDetails) {
   const { name, paused, declared, removed, nextAt, lastAt } = schedule;
   const canChange = useCanChange();
   return (
@@ -74,6 +74,7 @@ function Schedule({ queue, isOnly, ...schedule }: ScheduleProps) {
       <div>
         <strong>{name}</strong> <span class="rhythm">{rhythmOf(schedule)}</span>
         {paused && <span class="chip">paused</span>}
+        <PauseChip sizes={sizes} label="queue paused" />
         {removed === true && <span class="chip">ends soon</span>}
       </div>
       <div>{!isOnly && <a href={linkTo(["queues", queue])}>{queue}</a>}</div>

@@ -45,13 +45,20 @@ export function Diagnosis({ diagnosis, names = [] }: DiagnosisProps): JSX.Elemen
             {name}
           </a>
         ))}
-        {diagnosis.message}.
+        {withCode(diagnosis.message)}.
       </p>
       <p>
-        <strong>Fix:</strong> {diagnosis.fix}.
+        <strong>Fix:</strong> {withCode(diagnosis.fix)}.
       </p>
     </div>
   );
+}
+
+/** Shows the parts between backticks as code. */
+function withCode(text: string): (string | JSX.Element)[] {
+  return text
+    .split(/`([^`]+)`/)
+    .map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>));
 }
 
 export function LastDrainLine({ drain }: { readonly drain: Queue["lastDrain"] }): JSX.Element | null {
