@@ -86,6 +86,11 @@ export interface Job<Body = unknown> extends WithContext {
    * Pauses the whole queue for a time, for all workers, as when a service asks for fewer requests. Jobs that
    * have started go on.
    *
+   * @example
+   * ```ts
+   * await job.pauseQueue({ for: retryAfterMs(response) || "10s" });
+   * ```
+   *
    * @throws {NotSupportedError} if the broker cannot end a pause by itself.
    * @throws {BrokerError} if the broker cannot be reached.
    */
@@ -190,7 +195,14 @@ export interface PauseKeyOptions {
 }
 
 /** A job as the handler of `handleBatch` receives it. */
-export interface BatchJob<Body = unknown> extends Job<Body> {
+export interface BatchJob<Body = unknown, Result = unknown> extends Job<Body> {
+  /**
+   * Marks this job as done like `ack()`, with a result of its own. Without one, a job gets all that the handler
+   * returns. The result is written as JSON when the batch ends, so do not change it after this call.
+   *
+   * Declare its type with `queue(…).returns<Result>()`.
+   */
+  ack(result: Result): void;
   /**
    * Marks this job as done, even if the handler then throws, times out or is aborted. It overrides `retry` and
    * `deadLetter`. The broker gets the ack and the job's follow-ups when the batch ends.

@@ -97,9 +97,9 @@ export interface QueueDefinition<Body = unknown, Input = Body, Result = unknown>
   ): HandledQueue<Input, Exact<unknown extends Result ? Returned : Result>>;
   /** Gives the queue a handler that runs several jobs at a time in each slot. */
   handleBatch(
-    handler: BatchHandler<Body, BatchJob<Body>>,
+    handler: BatchHandler<Body, BatchJob<Body, Result>>,
     options?: HandlerOptionsInput & BatchOptions,
-  ): HandledQueue<Input>;
+  ): HandledQueue<Input, Result>;
 }
 
 export interface BatchOptions {

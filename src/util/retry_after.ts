@@ -4,7 +4,10 @@
  *
  * @example
  * ```ts
- * if (response.status === 429) return job.retry({ delay: retryAfterMs(response), free: true });
+ * if (response.status === 429) {
+ *   await job.pauseQueue({ for: retryAfterMs(response) || "10s" });
+ *   return job.retry({ delay: retryAfterMs(response), free: true });
+ * }
  * ```
  */
 export function retryAfterMs({ headers }: { readonly headers: Pick<Headers, "get"> }): number | undefined {

@@ -4,7 +4,14 @@
  * @module
  */
 
-import type { Capability, Delivery, FollowUp, Priority, Verdict } from "../broker.ts";
+import {
+  type Capability,
+  type Delivery,
+  type FollowUp,
+  PARENT_HEADER,
+  type Priority,
+  type Verdict,
+} from "../broker.ts";
 import { JobCalls } from "../compat/job_step/job_calls.ts";
 import { StepFollowUps } from "../compat/job_step/step_follow_ups.ts";
 import { never } from "../compat/job_step/steps/call.ts";
@@ -69,6 +76,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
   #body: unknown;
   #decision: Outcome | undefined;
   #isAcked = false;
+  #ackResult: unknown;
   // The next seven are only made for handlers that use them.
   #abort: JobAbort | undefined;
   #spending: JobSpending | undefined;
@@ -236,17 +244,28 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
     this.#decide({ kind: "dead", reason: describeThrown(reason) });
   }
 
-  ack(): void {
+  ack(result?: unknown): void {
     if (!this.isInBatch)
       throw new TypeError("job.ack works only in handleBatch. Return from the handler instead");
     if (this.#hasEnded) return;
     this.#isAcked = true;
+    if (result !== undefined) this.#ackResult = result;
     this.#decision = undefined;
     if (this.#abort) this.#abort.hasRetry = false;
   }
 
   get isAcked(): boolean {
     return this.#isAcked;
+  }
+
+  get ackResult(): unknown {
+    return this.#ackResult;
+  }
+
+  /** True if the job is kept when it is done, or if a parent waits for it. */
+  get storesResult(): boolean {
+    const keepDone = this.#context.options.keepDone ?? this.keepDone;
+    return keepDone !== undefined || PARENT_HEADER in this.#delivery.headers;
   }
 
   /** Reports an error that would go unnoticed, because it fails no job. */
