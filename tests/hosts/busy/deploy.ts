@@ -21,6 +21,8 @@ export interface Setup {
   readonly options?: object;
   /** The distance of the broker. Default 10. */
   readonly roundTripMs?: number;
+  /** The number of workers on Bun. Default 1. */
+  readonly workers?: number;
   /** The folder with the version of Eddy to run. Default: this checkout. */
   readonly root?: string | undefined;
 }
@@ -48,19 +50,20 @@ async function onBun(
   file: string,
   env: Env,
   stack: AsyncDisposableStack,
-  { root = ROOT }: Setup,
+  { root = ROOT, workers: length = 1 }: Setup,
 ): Promise<Host> {
   const start = (...args: string[]) =>
     stack.use(new RunningCommand([process.execPath, ...args], { cwd: root, env: { ...env, NO_COLOR: "1" } }));
-  const worker = start("runtimes/bun/main.ts", "worker", file);
+  const workers = Array.from({ length }, () => start("runtimes/bun/main.ts", "worker", file));
   const server = start(
     "-e",
     `(await import("./runtimes/cli/shells/bun_source.ts")).importEddyFromSource();
     const { default: app } = await import(${JSON.stringify(file)});
     console.log(Bun.serve({ ...app, hostname: "127.0.0.1", port: 0, idleTimeout: 0 }).url.href);`,
   );
-  const [[origin]] = await Promise.all([server.outputs(/http:\S+\d(?=\/)/), worker.outputs(/Ready/)]);
-  return { origin, output: () => worker.out + worker.err };
+  const ready = workers.map((worker) => worker.outputs(/Ready/));
+  const [[origin]] = await Promise.all([server.outputs(/http:\S+\d(?=\/)/), ...ready]);
+  return { origin, output: () => workers.map(({ out, err }) => out + err).join("") };
 }
 
 async function inWorkerd(file: string, env: Env, stack: AsyncDisposableStack, setup: Setup): Promise<Host> {
@@ -83,7 +86,7 @@ async function inWorkerd(file: string, env: Env, stack: AsyncDisposableStack, se
   return { origin: (await workerd.url()).origin, workerd, output: () => output };
 }
 
-/** Starts a file of this folder, which can read `settings`. */
+/** Starts a file, which can read `settings`. A relative path starts in this folder. */
 export async function deploy(file: string, setup: Setup, settings: object) {
   await using stack = new AsyncDisposableStack();
   const service = stack.use(startService());
@@ -91,7 +94,7 @@ export async function deploy(file: string, setup: Setup, settings: object) {
   const SETTINGS = JSON.stringify({ ...settings, options, service: service.url });
   const env = { ...(await startBroker(setup, stack)), SETTINGS };
   const start = setup.runner === "worker" ? onBun : inWorkerd;
-  const { origin, workerd, output } = await start(join(import.meta.dir, file), env, stack, setup);
+  const { origin, workerd, output } = await start(resolve(import.meta.dir, file), env, stack, setup);
   const failures: string[] = [];
 
   const call = async (...args: unknown[]): Promise<object> => {
