@@ -77,6 +77,9 @@ test("QStash", async () => {
           : [],
       ),
     };
+    // Copies that QStash no longer recognizes must arrive one after another.
+    expect(headers.get("upstash-flow-control-key")).toBe(headers.get("upstash-deduplication-id"));
+    expect(headers.get("upstash-flow-control-value")).toBe("parallelism=1");
     expect(headers.get("upstash-not-before")).toMatch(/^\d+$/);
     messages.push({
       id: headers.get("upstash-deduplication-id"),
