@@ -3,6 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
+import * as eddy from "../../src/mod.ts";
 import moved from "../../tools/moved_pages.json";
 import { type Page, pageAt, pages } from "../support/pages.ts";
 
@@ -102,6 +103,13 @@ describe("links", () => {
       .filter((path) => !["README.md", "docs/README.md"].includes(path));
     expect(others.filter((path) => !listed.includes(path))).toEqual([]);
   });
+});
+
+test("the table of errors has each exported class", () => {
+  const { text } = pageAt("docs/reference/apps.md");
+  const classes = Object.keys(eddy).filter((name) => /^[A-Z]\w+Error$/.test(name));
+  expect(classes).toContain("EnqueueError");
+  expect(classes.filter((name) => !text.includes(`\`${name}\``))).toEqual([]);
 });
 
 test("source files that are named exist", async () => {
