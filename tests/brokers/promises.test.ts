@@ -84,6 +84,15 @@ describe.each(Object.entries({ Redis: () => startRedisOverHttp(), NATS: STORES.n
       expect(seen).toEqual(["a"]);
     });
 
+    test("a handler that ignores an abort does not hold up the next job", async () => {
+      const next = Promise.withResolvers();
+      const handle = ({ id }) => (id === "a" ? next.promise : next.resolve(id));
+      const work = queue("deaf").handle(handle, { ...once, timeout: 50 });
+      const { jobs } = await begin(work, { abortWaitMs: 50 });
+      await jobs.enqueue(work, null, { id: "b" });
+      expect(await next.promise).toBe("b");
+    });
+
     test("a timeout aborts the signal, and uses an attempt", async () => {
       const work = queue("slow").handle((job) => aborted(job.signal), { ...once, timeout: 50 });
       const { result } = await begin(work);
@@ -134,6 +143,19 @@ describe.each(Object.entries({ Redis: () => startRedisOverHttp(), NATS: STORES.n
     test("a wait outside steps blocks the run", async () => {
       const { reaches } = await begin(queue("outside").workflow(() => new Promise(() => {})));
       await reaches("blocked");
+    });
+
+    test("a waiting run frees its slot, and a cancel skips its finally", async () => {
+      const seen = [];
+      const flow = (run) => (run.id === "a" ? run.waitFor("go").finally(() => seen.push("finally")) : run.id);
+      const work = queue("dropped").workflow(flow, { concurrency: 1 });
+      const { jobs, reaches } = await begin(work);
+      await reaches("waiting");
+      await jobs.enqueue(work, null, { id: "b" });
+      expect(await jobs.result(work, "b", { timeout: "90s" })).toBe("b");
+      await jobs.cancel(work, "a");
+      await reaches("cancelled");
+      expect(seen).toEqual([]);
     });
 
     test("an interruption is invisible, and the step keeps its idempotency key", async () => {
