@@ -8,7 +8,6 @@
 import { BROKERS, deploy } from "../../tests/hosts/workers/drains_app.ts";
 import { quantile } from "../support/figures.ts";
 import { startLink } from "../support/link.ts";
-import { commandsOf } from "../support/redis_cost.ts";
 
 type Kind = "Redis" | "NATS";
 
@@ -40,11 +39,9 @@ async function measure(kind: Kind, runner: string): Promise<Record<string, numbe
   const figures: Record<string, number> = {};
 
   const count = async (what: string, per: number, work: () => Promise<unknown>): Promise<void> => {
-    const commands = async (): Promise<number> => ("redis" in broker ? await commandsOf(broker.redis) : 0);
-    const [before] = await Promise.all([commands(), app.call("rows"), app.workerd.records()]);
+    await Promise.all([app.call("rows"), app.workerd.records()]);
     await work();
     const events = (await app.workerd.records()).filter(({ kind }) => !["fetch", "scheduled"].includes(kind));
-    figures[`${what}: commands`] = ((await commands()) - before) / per;
     figures[`${what}: object requests`] = events.length / per;
     figures[`${what}: rows`] = (await app.call<number>("rows")) / per;
   };

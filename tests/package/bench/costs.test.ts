@@ -19,6 +19,20 @@ const TIMEOUT_MS = 300_000;
 
 /** The counts that the page leaves out. */
 const UNSTATED: Readonly<Record<string, number>> = {
+  "a job, at 23 a minute": 8.5,
+  "a job, in batches of 16": 1.8,
+  "a job, at one a minute": 29,
+  "a job of a schedule, with its drain": 53,
+  "an order, as a workflow": 116,
+  "an empty drain of ten queues": 3,
+  "a minute of an idle consumer object": 9,
+  "a worker's job, one by one": 23,
+  "a worker's job, in batches of 16": 1.4,
+  "written per job, at 23 a minute": 2.5,
+  "written per job, in batches of 16": 0.17,
+  "written per job of a schedule": 8,
+  "written per order, as a workflow": 34,
+  "written per order, at 23 a minute": 25,
   "a job, at one a minute, in a new isolate": 32,
   "a job, at one a minute, without history": 30,
   "a job with five steps, at one a minute": 52,

@@ -11,14 +11,19 @@ const ROOT = join(import.meta.dir, "../../..");
 
 export const HOSTS = ["Bun", "workerd"] as const;
 
-/** Starts the app and the stand-in. The broker's token must be `dev`. `intercept` sees each call first. */
+/**
+ * Starts the app and the stand-in. The broker's token must be `dev`. `intercept` sees each call first, and
+ * `edit` may change the guide's files.
+ */
 export async function startShop(
   host: (typeof HOSTS)[number],
   brokerUrl: string,
   intercept: (path: string) => Promise<Response | undefined>,
+  edit?: (files: Record<string, string>) => void,
 ) {
   await using stack = new AsyncDisposableStack();
   const files = filesAfter(GUIDE.at(-1) as Page);
+  edit?.(files);
   // A call must not time out on a busy machine.
   for (const [name, text] of Object.entries(files))
     files[name] = text.replace(/timeout: "\d+s"/g, 'timeout: "2m"');
