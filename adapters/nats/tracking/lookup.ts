@@ -23,6 +23,8 @@ export const USE_INDEX =
 
 const ALL: readonly JobState[] = [...UNFINISHED, "dead", "done"];
 const FEW_RECORDS = 8;
+/** An older result was not stored during this lookup. */
+const MAX_LOOKUP_MS = 60_000;
 /** The id of a schedule's occurrence. */
 const OCCURRENCE = /@\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 
@@ -106,6 +108,7 @@ export class Lookup {
     states: readonly JobState[],
     entries: readonly JobEntry[],
   ): Promise<FoundNatsJob | undefined> {
+    const { store, dedupeWindowMs } = this.#queue;
     const oldestFirst = entries.toSorted(
       (a, b) => (a.value.message?.sequence ?? 0) - (b.value.message?.sequence ?? 0),
     );
@@ -119,9 +122,14 @@ export class Lookup {
       this.#results.find(api, id),
       this.#groups.pendingWithId(api, id),
     ]);
-    const uids = [...entries.map(({ value }) => value).filter(isTracked), ...(kept ? [kept] : [])].map(
-      ({ uid }) => uid,
-    );
+    const uids = entries.flatMap(({ value }) => (isTracked(value) ? value.uid : []));
+    if (kept !== undefined && !uids.includes(kept.uid)) {
+      uids.push(kept.uid);
+      // A plain job gets its record with its ack, which may have begun since the records were read.
+      const isNew = states.includes("held") && (await this.#endedWithin(api, kept.job, MAX_LOOKUP_MS));
+      const entry = isNew && (await store.read<JobRecord>(api, jobRecordKey({ id, uid: kept.uid })));
+      if (entry && isSettling(entry.value)) return { kind: "tracked", state: "held", entry };
+    }
     const { index, keepIds } = this.#queue.options;
     const isOnlyJob = uids.some((uid) => index || !hasOwnId(uid) || (keepIds && hasKeptId(uid)));
     let isCertain = true;
@@ -152,7 +160,7 @@ export class Lookup {
     const done = isOnlyJob ? kept : await this.#results.find(api, id);
     // An old result, or a job that is done without one, may be an earlier job with this id.
     const isKnown = entries.some(({ value }) => isTracked(value) && value.state !== "done");
-    if (isCertain || index || (done ? await this.#isRecent(api, done.job) : isKnown))
+    if (isCertain || index || (done ? await this.#endedWithin(api, done.job, dedupeWindowMs) : isKnown))
       return done && states.includes("done") ? { kind: "done", state: "done", job: done.job } : undefined;
     const why = `queue ${this.#queue.name} has over ${MAX_SCANNED} jobs or dead letters, which is too many to search`;
     throw new BrokerError("nats", api.verb, `Cannot look up job ${id}: ${why}. ${USE_INDEX}`, {
@@ -217,8 +225,8 @@ export class Lookup {
     return { kind: "plain", state, stored, entry };
   }
 
-  async #isRecent(api: JetStreamApi, { doneAt = 0 }: PeekedJob): Promise<boolean> {
-    return doneAt + this.#queue.dedupeWindowMs > (await this.#queue.serverNow(api));
+  async #endedWithin(api: JetStreamApi, { doneAt = 0 }: PeekedJob, ms: number): Promise<boolean> {
+    return doneAt + ms > (await this.#queue.serverNow(api));
   }
 
   async #isDue(api: JetStreamApi, location: Location | undefined): Promise<boolean> {

@@ -1,0 +1,42 @@
+/** An ack that keeps a result takes several writes. A job's state does not go back between them. */
+import { expect, test } from "bun:test";
+import { queue } from "../../../runtimes/app/mod.ts";
+import { natsForFile } from "../../support/nats_fixture.ts";
+import { gated } from "../../support/nats_tap.ts";
+import { appOn } from "./keys/apps.ts";
+
+const nats = natsForFile();
+
+test("a job runs until its ack has ended, also for a find that began before it", async () => {
+  const [started, asked, stored, seen] = Array.from({ length: 4 }, () => Promise.withResolvers());
+  const work = queue(nats.name()).handle(
+    () => {
+      started.resolve();
+      return asked.promise.then(() => "sent");
+    },
+    { keepDone: {}, lease: "5m" },
+  );
+  const appWith = (gate) => appOn(nats.connect({ openWebSocket: gated(gate) }), work);
+  let hasSentResult = false;
+  const worker = appWith(async (text) => {
+    if (hasSentResult && text.includes('"state":"done"')) {
+      stored.resolve();
+      await seen.promise;
+    }
+    hasSentResult ||= /PUB \S+\.done\./.test(text);
+  });
+  const viewer = appWith(async (text) => {
+    if (!text.includes(".done.")) return;
+    asked.resolve();
+    await stored.promise;
+  });
+  const { id } = await worker.enqueue(work, "mail");
+  const draining = worker.drain();
+  await started.promise;
+
+  const during = [await viewer.find(work, id), await viewer.find(work, id)];
+  seen.resolve();
+  await draining;
+  expect(during.map(({ state }) => state)).toEqual(["held", "held"]);
+  expect(await viewer.find(work, id)).toMatchObject({ state: "done", result: "sent" });
+});
