@@ -45,7 +45,7 @@ export function lostResult(reason: string): string {
 }
 
 /** Returns a value as JSON, or why JSON would lose it. */
-export function keepableJson(value: unknown): { readonly json?: string | undefined; readonly why?: string } {
+function keepableJson(value: unknown): { readonly json?: string | undefined; readonly why?: string } {
   try {
     const json = boundedJson(value);
     const opaque = json?.includes("{}") || hasRegisteredClasses() ? opaqueClassIn(value) : undefined;

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { keepableJson } from "../define/result.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import type { ActiveCall } from "./active_call.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -15,10 +14,9 @@ const warnedQueues: WeakSet<object> = new WeakSet();
 export function ownOutcome(job: ActiveJob): Outcome | undefined {
   const value = job.ackResult;
   if (value === undefined || !job.storesResult) return undefined;
-  const { why } = keepableJson(value);
-  if (why === undefined) return { kind: "returned", value };
+  if (!(value instanceof Response)) return { kind: "returned", value };
   // `fetch(url).then(job.ack.bind(job))` passes a Response by accident, which must not fail a waiting run.
-  job.log.warn(`The argument of job.ack is ignored, because it ${why}. Pass plain data, or nothing`);
+  job.log.warn("The argument of job.ack is ignored, because it is a Response. Pass plain data, or nothing");
   return undefined;
 }
 

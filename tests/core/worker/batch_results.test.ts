@@ -74,6 +74,12 @@ test.each([
     Array(2).fill(expect.stringContaining("250000 can be kept")),
   ],
   [
+    "a result that JSON cannot hold",
+    each((job, n) => job.ack({ tokens: [1, 1n][n] })),
+    [{ tokens: 1 }, expect.any(ResultLostError)],
+    Array(2).fill(expect.stringContaining("plain data")),
+  ],
+  [
     "a Response by accident",
     ([a]) =>
       Promise.resolve(new Response())
