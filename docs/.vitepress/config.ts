@@ -82,10 +82,12 @@ export default defineConfig({
     outline: "deep",
     search: {
       provider: "local",
-      // The manual comes before the API reference.
+      // The manual comes before the API reference and the pages for contributors.
       options: {
         miniSearch: {
-          searchOptions: { boostDocument: (page: string) => (page.startsWith("/api/") ? 0.2 : 1) },
+          searchOptions: {
+            boostDocument: (page: string) => (/^\/(api|contributing)\//.test(page) ? 0.2 : 1),
+          },
         },
       },
     },

@@ -96,7 +96,8 @@ export function readAnswer(text: string): WaitAnswer {
     text === TOO_LARGE
       ? {
           result: undefined,
-          resultLost: "Its parent has no room for more results. Return references to the data",
+          resultLost:
+            "Its parent has no room for more results. Return less, or in a workflow give the child keepDone",
         }
       : readResult(text.slice(1));
   return resultLost === undefined ? { value: result } : { failure: { reason: "lost", message: resultLost } };

@@ -40,7 +40,12 @@ test.each(Object.keys(BROKERS))("sixteen tenants get only their own vectors on %
     { wait: "2m", lease: "10m", keepDone: {} },
   );
   const documents = queue("documents").workflow((run) => run.invoke("embed", embeddings, run.body));
-  const jobs = createJobs({ queues: [embeddings, documents], broker: await BROKERS[name](stack), log() {} });
+  const books = queue("books").workflow(async (run) => {
+    const vectors = await Promise.all(run.body.map((n) => run.invoke(`page ${n}`, embeddings, n)));
+    return vectors.map((vector) => vector.at(-1));
+  });
+  const queues = [embeddings, documents, books];
+  const jobs = createJobs({ queues, broker: await BROKERS[name](stack), log() {} });
   stack.defer(() => jobs.close());
   await jobs.start();
 
@@ -55,6 +60,12 @@ test.each(Object.keys(BROKERS))("sixteen tenants get only their own vectors on %
       }
     }
   expect(sizes).toEqual([16, 16, 16, 16]);
+
+  // These vectors exceed one run's room for results, so it reads the kept ones.
+  failing = undefined;
+  const pages = Array.from({ length: 32 }, (_, n) => n);
+  const { id } = await jobs.enqueue(books, pages);
+  expect(await jobs.result(books, id, { timeout: "2m" })).toEqual(pages.map((n) => vectorOf(n).at(-1)));
 });
 
 const SHARED = expect.stringContaining("job.ack(result)");
