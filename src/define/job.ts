@@ -198,7 +198,7 @@ export interface PauseKeyOptions {
 export interface BatchJob<Body = unknown, Result = unknown> extends Job<Body> {
   /**
    * Marks this job as done like `ack()`, with a result of its own. Without one, a job gets all that the handler
-   * returns. The result is written as JSON when the batch ends, so do not change it after this call.
+   * returns. The result is stored as JSON.
    *
    * Declare its type with `queue(…).returns<Result>()`.
    */

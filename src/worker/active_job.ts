@@ -53,6 +53,7 @@ import { ignoreRejection, isPromise } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { requestSignal } from "../util/request_signal.ts";
 import { asGiven, assertKnownFields, invalid } from "../util/validate.ts";
+import { ownOutcome } from "./batch_results.ts";
 import { JobAbort } from "./job_abort.ts";
 import { watchBody } from "./watch_body.ts";
 
@@ -76,7 +77,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
   #body: unknown;
   #decision: Outcome | undefined;
   #isAcked = false;
-  #ackResult: unknown;
+  #ownOutcome: Outcome | undefined;
   // The next seven are only made for handlers that use them.
   #abort: JobAbort | undefined;
   #spending: JobSpending | undefined;
@@ -244,12 +245,12 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
     this.#decide({ kind: "dead", reason: describeThrown(reason) });
   }
 
-  ack(result?: unknown): void {
+  ack(...result: [unknown?]): void {
     if (!this.isInBatch)
       throw new TypeError("job.ack works only in handleBatch. Return from the handler instead");
     if (this.#hasEnded) return;
     this.#isAcked = true;
-    if (result !== undefined) this.#ackResult = result;
+    if (result.length > 0) this.#ownOutcome = ownOutcome(this, result[0]);
     this.#decision = undefined;
     if (this.#abort) this.#abort.hasRetry = false;
   }
@@ -258,8 +259,8 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
     return this.#isAcked;
   }
 
-  get ackResult(): unknown {
-    return this.#ackResult;
+  get ownOutcome(): Outcome | undefined {
+    return this.#ownOutcome;
   }
 
   /** True if the job is kept when it is done, or if a parent waits for it. */

@@ -3,28 +3,39 @@
  *
  * @module
  */
+import type { Job } from "../define/job.ts";
+import { writeResult } from "../define/result.ts";
 import type { Outcome } from "../job/running/outcome.ts";
-import type { ActiveCall } from "./active_call.ts";
-import type { ActiveJob } from "./active_job.ts";
+
+interface Member extends Pick<Job, "log"> {
+  readonly storesResult: boolean;
+  readonly ownOutcome: Outcome | undefined;
+  readonly decision: Outcome | undefined;
+}
+
+interface Batch {
+  readonly jobs: readonly Member[];
+  readonly faults: readonly unknown[];
+}
 
 /** Outlives a drain, so that each cron does not warn again. */
 const warnedQueues: WeakSet<object> = new WeakSet();
 
-/** Returns the outcome with the job's own result, if it has one to store. */
-export function ownOutcome(job: ActiveJob): Outcome | undefined {
-  const value = job.ackResult;
-  if (value === undefined || !job.storesResult) return undefined;
-  if (!(value instanceof Response)) return { kind: "returned", value };
+/** Returns the outcome for the argument of `job.ack`. It has a copy, as a handler may reuse its object. */
+export function ownOutcome(job: Member, value: unknown): Outcome | undefined {
+  if (!job.storesResult) return { kind: "returned", value };
+  if (!(value instanceof Response))
+    return { kind: "returned", value: JSON.parse(writeResult(job, value) ?? "null") };
   // `fetch(url).then(job.ack.bind(job))` passes a Response by accident, which must not fail a waiting run.
   job.log.warn("The argument of job.ack is ignored, because it is a Response. Pass plain data, or nothing");
   return undefined;
 }
 
 /** Warns once for each queue if several jobs store one array. Its items are probably meant for one job each. */
-export function warnOfSharedArray(queue: object, { jobs, faults }: ActiveCall, ended: Outcome): void {
+export function warnOfSharedArray(queue: object, { jobs, faults }: Batch, ended: Outcome): void {
   if (ended.kind !== "returned" || !Array.isArray(ended.value) || warnedQueues.has(queue)) return;
   const storing = jobs.filter(
-    (job, index) => job.storesResult && job.ackResult === undefined && !job.decision && !faults[index],
+    (job, index) => job.storesResult && !job.ownOutcome && !job.decision && !faults[index],
   );
   // `Promise.all(batch.map(send))` often returns an array without data.
   if (storing.length < 2 || ended.value.every((item) => item === undefined)) return;

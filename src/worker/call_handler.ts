@@ -16,7 +16,6 @@ import { readSaved } from "../job/saved.ts";
 import { isPromise } from "../util/async.ts";
 import type { ActiveCall } from "./active_call.ts";
 import type { ActiveJob } from "./active_job.ts";
-import { ownOutcome } from "./batch_results.ts";
 import { outcomeAfterAbort } from "./interruptions.ts";
 import { errorOf } from "./verdicts.ts";
 
@@ -137,7 +136,7 @@ export function outcomeOf(
   const job = call.jobs[index] as ActiveJob;
   const fault = call.faults[index];
   if (fault !== undefined) return outcomeOfInvalid(job, fault, context);
-  if (job.isAcked) return ownOutcome(job) ?? (ended.kind === "returned" ? ended : RETURNED);
+  if (job.isAcked) return job.ownOutcome ?? (ended.kind === "returned" ? ended : RETURNED);
   const { decision, abortReason, engine } = job;
   const imposed = engine?.outcome
     ? engine.outcome(ended, () => outcomeAfterAbort(call, job, ended))

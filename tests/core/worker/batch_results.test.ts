@@ -69,10 +69,13 @@ test.each(Object.keys(BROKERS))("sixteen tenants get only their own vectors on %
 });
 
 const SHARED = expect.stringContaining("job.ack(result)");
+const REUSED = {};
 const each = (act) => (batch) => batch.map(act);
 
 test.each([
   ["falsy results", each((job, n) => job.ack([0, null][n])), [0, null], []],
+  ["an undefined result", each((job, n) => job.ack([undefined, 1][n]) ?? n), [null, 1], []],
+  ["a reused object", each((job, n) => job.ack(Object.assign(REUSED, { n }))), [{ n: 0 }, { n: 1 }], []],
   ["the last result", each((job, n) => [job.ack(7), job.ack(n), job.ack(), job.retry()]), [0, 1], []],
   ["an ack without one", ([a, b]) => [a.ack("own"), b.ack()].length, ["own", 2], []],
   ["an array for one job", ([a]) => a.ack("own") ?? ["b"], ["own", ["b"]], []],
