@@ -451,6 +451,8 @@ test("one hook wraps every handler", async () => {
 
 test("retryAfterMs reads seconds and dates", () => {
   const from = (headers: Record<string, string>) => retryAfterMs(new Response(null, { headers }));
+  const odd = (value) => from({ "retry-after": value, date: new Date().toUTCString() });
+  expect(["1.5", "30.0", "-1", "5, 5"].map(odd)).toEqual([1_500, 30_000, undefined, undefined]);
   const date = "Wed, 16 Dec 2026 10:00:00 GMT";
   expect(from({ "retry-after": "120" })).toBe(120_000);
   expect(from({ "retry-after": "Wed, 16 Dec 2026 10:00:30 GMT", date })).toBe(30_000);

@@ -44,6 +44,9 @@ describe.each(BROKERS)("%s", (broker) => {
     refusals.set("urgent", "rate_limit_exceeded");
     expect(await resultOf("replies", "urgent")).toBe("Re: urgent");
     expect([await isPaused("summaries"), await app.failures()]).toEqual([true, []]);
+    // Its `Retry-After` was 0, which must not make the job spin.
+    const [refused, retried] = calls.filter(({ texts }) => texts[0] === "urgent");
+    expect(retried.at - refused.at).toBeGreaterThan(9_000);
 
     // It does fail one without credit, and in a step.
     refusals.set("unpaid", "insufficient_quota").set("Write about rum", "rate_limit_exceeded");
