@@ -1,9 +1,13 @@
+// needs: redis, nats
 /** Runs the recipes of docs/recipes/wake.md with the real SDKs, against local models of their services. */
 import { afterAll, afterEach, expect, spyOn, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Jobs } from "../../../runtimes/app/mod.ts";
+import { createJobs, every, type Jobs, queue } from "../../../runtimes/app/mod.ts";
+import { startRedisOverHttp } from "../../support/gateway.ts";
+import { startNats } from "../../support/nats_server.ts";
 import { pageAt } from "../../support/pages.ts";
+import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
@@ -31,6 +35,7 @@ async function load(file: string, ...changes: [string, string][]) {
     code = code.replace(from, to);
   }
   await Bun.write(join(folder, file), code.replace("eddy/app", join(ROOT, "runtimes/app/mod.ts")));
+  delete require.cache[join(folder, file)];
   return await import(join(folder, file));
 }
 
@@ -65,9 +70,10 @@ async function expectChain({ jobs, emails }: { jobs: Jobs; emails: never }, mess
   }
 }
 
-test("QStash", async () => {
-  const messages: Message[] = [];
-  using qstash = serve(({ url, headers }) => {
+/** Imitates QStash with its flow control. It drops no copy, as if they all came over ten minutes apart. */
+function serveQStash(messages: Message[], appUrl: URL) {
+  const lastOfKey = new Map<string, Promise<Response>>();
+  const qstash = serve(({ url, headers }) => {
     if (headers.get("authorization") !== "Bearer token") return new Response(null, { status: 401 });
     const init = {
       method: headers.get("upstash-method") ?? "POST",
@@ -77,29 +83,107 @@ test("QStash", async () => {
           : [],
       ),
     };
-    // Copies that QStash no longer recognizes must arrive one after another.
-    expect(headers.get("upstash-flow-control-key")).toBe(headers.get("upstash-deduplication-id"));
-    expect(headers.get("upstash-flow-control-value")).toBe("parallelism=1");
     expect(headers.get("upstash-not-before")).toMatch(/^\d+$/);
+    const send = () => fetch(url.split("/v2/publish/")[1]!, init);
+    const key = headers.get("upstash-flow-control-key");
+    const isSerial = key !== null && headers.get("upstash-flow-control-value") === "parallelism=1";
     messages.push({
       id: headers.get("upstash-deduplication-id"),
       dueAt: Number(headers.get("upstash-not-before")) * 1_000,
-      deliver: () => fetch(url.split("/v2/publish/")[1]!, init),
+      deliver() {
+        // A delivery lasts until the end of the response's body.
+        const delivery = Promise.resolve(isSerial && lastOfKey.get(key))
+          .then(send)
+          .then(async (response) => new Response(await response.text(), response));
+        if (isSerial) lastOfKey.set(key, delivery);
+        return delivery;
+      },
     });
     return Response.json({ messageId: `msg_${messages.length}` }, { status: 201 });
   });
-  using app = serve((request): Promise<Response> => recipe.cron(request));
   Object.assign(process.env, {
-    EDDY_BROKER: "memory:",
     QSTASH_URL: qstash.url.origin,
     QSTASH_TOKEN: "token",
     UPSTASH_DISABLE_TELEMETRY: "1",
     CRON_SECRET: "secret",
-    CRON_URL: `${app.url}api/cron`,
+    CRON_URL: `${appUrl}api/cron`,
   });
+  return qstash;
+}
+
+test("QStash", async () => {
+  const messages: Message[] = [];
+  using app = serve((request): Promise<Response> => recipe.cron(request));
+  using _qstash = serveQStash(messages, app.url);
+  process.env.EDDY_BROKER = "memory:";
   const recipe = await load("jobs.ts");
   await expectChain(recipe, messages);
 }, 60_000);
+
+test.each(["Redis", "NATS"])(
+  "QStash on %s: copies of a wake-up keep to the concurrency",
+  async (name) => {
+    await using stack = new AsyncDisposableStack();
+    const server = name === "Redis" ? await startRedisOverHttp() : await startNats();
+    stack.defer(() => server.stop());
+    Object.assign(
+      process.env,
+      "gateway" in server
+        ? { EDDY_BROKER: server.gateway.url, EDDY_BROKER_TOKEN: server.gateway.token }
+        : { EDDY_BROKER: server.url },
+    );
+
+    const sent: unknown[] = [];
+    let [running, mostRunning] = [0, 0];
+    const emails = queue("emails").handle(
+      async ({ body }) => {
+        mostRunning = Math.max(mostRunning, ++running);
+        await Bun.sleep(100);
+        running -= 1;
+        sent.push(body);
+      },
+      { concurrency: 2 },
+    );
+    const nightly = every("nightly", "24h", emails, null, {
+      start: new Date(Math.floor(Date.now() / 1_000 + 43_200) * 1_000),
+    });
+    const options = { queues: [emails], schedules: [nightly], log() {} };
+    // Each request gets a new instance, which does not know what the others have asked for.
+    using app = serve(async (request): Promise<Response> => {
+      const instance = recipe.instance(options);
+      stack.defer(() => instance.close());
+      return await instance.cron()(request);
+    });
+    const messages: Message[] = [];
+    using _qstash = serveQStash(messages, app.url);
+    const recipe = await load(
+      "jobs.ts",
+      [
+        "const jobs = createJobs({\n  queues: [emails],",
+        "const instance = (options) => createJobs({ ...options,",
+      ],
+      ["export const cron = jobs.cron();", ""],
+    );
+
+    // A slow instance may round to another second, so only the messages with one id count as copies.
+    const copies = () => messages.filter(({ id }) => id === messages.at(-1)?.id);
+    await until("the cron has left its copies", async () => {
+      await (await fetch(app.url, { headers: { authorization: "Bearer secret" } })).json();
+      return copies().length === sized(6, 24);
+    });
+
+    // The brokers' clocks cannot skip to the night, so an app without `wake` adds the night's mails.
+    const producer = createJobs({});
+    stack.defer(() => producer.close());
+    await producer.enqueueMany(
+      emails,
+      Array.from({ length: 60 }, (_, body) => ({ body })),
+    );
+    await Promise.all(copies().map(({ deliver }) => deliver()));
+    expect({ mails: new Set(sent).size, mostRunning }).toEqual({ mails: 60, mostRunning: 2 });
+  },
+  240_000,
+);
 
 test("Vercel Queues", async () => {
   const messages: Message[] = [];
