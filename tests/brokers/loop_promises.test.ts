@@ -173,6 +173,35 @@ describe.each(Object.entries(SERVERS))("%s", (_, start) => {
   });
 
   describe("leases", () => {
+    /** Cuts a worker off until it has lost its lease. */
+    function loseLease(worker) {
+      worker.link.cut();
+      return worker.emits("lost");
+    }
+
+    test.concurrent.each(["step", "signal"])(
+      "a late success is discarded if it has used a %s",
+      async (kind) => {
+        let calls = 0;
+        const act = async () => {
+          const call = ++calls;
+          if (call === 1) await loseLease(worker).then(() => worker.link.mend());
+          return call;
+        };
+        const work =
+          kind === "step"
+            ? queue(kind).workflow((run) => run.step("a", act), SHORT_LEASE)
+            : queue(kind).handle((job) => job.signal.aborted || act(), SHORT_LEASE);
+        await using worker = await app([work]);
+        await using reader = await app([work]);
+        await worker.begin();
+        expect(await resultOf(reader.jobs, work)).toBe(2);
+      },
+    );
+
+    // Each case waits for a lease or two, so the rest is for a release.
+    if (sized(true, false)) return;
+
     test.concurrent("renewals keep a running job, and a job of a fixed prefetch, beyond the lease", async () => {
       const renewed = () => until("a lease has passed", () => first.all("renewed").length > 3);
       const work = queue("renewed");
@@ -203,12 +232,6 @@ describe.each(Object.entries(SERVERS))("%s", (_, start) => {
       await second.jobs.start();
       expect(await resultOf(second.jobs, work)).toBe(2);
     });
-
-    /** Cuts a worker off until it has lost its lease. */
-    function loseLease(worker) {
-      worker.link.cut();
-      return worker.emits("lost");
-    }
 
     test.concurrent.each([
       [1, 3, []],
@@ -246,19 +269,17 @@ describe.each(Object.entries(SERVERS))("%s", (_, start) => {
       },
     );
 
-    // This takes two leases.
-    if (sized(false, true))
-      test.concurrent("a late success with an unknown end is reported, and can still count", async () => {
-        const handle = () => loseLease(worker).then(() => "late");
-        const work = queue("unknown").handle(handle, { ...SHORT_LEASE, maxAttempts: 1 });
-        await using worker = await app([work]);
-        await using reader = await app([work]);
-        await worker.begin();
-        await worker.reportsLateSuccess();
-        worker.link.mend();
-        expect(await resultOf(reader.jobs, work)).toBe("late");
-        expect(worker.all("started")).toHaveLength(1);
-      });
+    test.concurrent("a late success with an unknown end is reported, and can still count", async () => {
+      const handle = () => loseLease(worker).then(() => "late");
+      const work = queue("unknown").handle(handle, { ...SHORT_LEASE, maxAttempts: 1 });
+      await using worker = await app([work]);
+      await using reader = await app([work]);
+      await worker.begin();
+      await worker.reportsLateSuccess();
+      worker.link.mend();
+      expect(await resultOf(reader.jobs, work)).toBe("late");
+      expect(worker.all("started")).toHaveLength(1);
+    });
 
     test.concurrent.each([
       ["small", "done", 150_000, {}],
@@ -282,25 +303,5 @@ describe.each(Object.entries(SERVERS))("%s", (_, start) => {
       await reaches(second.jobs, work, state);
       expect(first.all("started").length + second.all("started").length).toBe(1);
     });
-
-    test.concurrent.each(["step", "signal"])(
-      "a late success is discarded if it has used a %s",
-      async (kind) => {
-        let calls = 0;
-        const act = async () => {
-          const call = ++calls;
-          if (call === 1) await loseLease(worker).then(() => worker.link.mend());
-          return call;
-        };
-        const work =
-          kind === "step"
-            ? queue(kind).workflow((run) => run.step("a", act), SHORT_LEASE)
-            : queue(kind).handle((job) => job.signal.aborted || act(), SHORT_LEASE);
-        await using worker = await app([work]);
-        await using reader = await app([work]);
-        await worker.begin();
-        expect(await resultOf(reader.jobs, work)).toBe(2);
-      },
-    );
   });
 });
