@@ -87,6 +87,8 @@ export default defineConfig({
         miniSearch: {
           searchOptions: {
             boostDocument: (page: string) => (/^\/(api|contributing)\//.test(page) ? 0.2 : 1),
+            // Nearly every section has these words.
+            boostTerm: (term: string) => (/^(jobs?|queues?|an?|the|to|of|on|in)$/.test(term) ? 0.2 : 1),
           },
         },
       },
