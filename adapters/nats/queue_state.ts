@@ -76,6 +76,7 @@ export class NatsQueueState {
   #session: NatsSession | undefined;
   #attached = Promise.resolve();
   #heardOver: NatsSession | undefined;
+  #pausesHeard = 0;
   #subscriptions: Subscription[] = [];
   readonly #listeners = new Chain<Listener>();
   readonly #signals = new WeakSet<AbortSignal>();
@@ -206,9 +207,10 @@ export class NatsQueueState {
       if (value === undefined) this.stored(names.subject + tail);
       else value.heard(Number(message.headers?.get("Nats-Sequence")), session, timeoutMs);
     });
-    const pauses = session.subscribe(names.subject + PAUSED_TAIL, (message) =>
-      this.#setPaused(message.string() === "1"),
-    );
+    const pauses = session.subscribe(names.subject + PAUSED_TAIL, (message) => {
+      this.#pausesHeard += 1;
+      this.#setPaused(message.string() === "1");
+    });
     this.#subscriptions = [news, pauses];
     if (this.source !== undefined) {
       // The primary consumer is the source's then. Nothing else reports normal jobs of the queue's own.
@@ -230,7 +232,10 @@ export class NatsQueueState {
   }
 
   async #askPaused(api: JetStreamApi): Promise<void> {
-    this.#setPaused(await isPaused(api, this.names));
+    const heard = this.#pausesHeard;
+    const paused = await isPaused(api, this.names);
+    // A notification may have overtaken the reply.
+    if (heard === this.#pausesHeard) this.#setPaused(paused);
   }
 
   /** Counts the jobs of each consumer, held ones included. */
@@ -239,10 +244,11 @@ export class NatsQueueState {
     // Delayed jobs are not listed, because their subjects are longer.
     const filters = [`${names.subject}.*`, `${names.subject}.returned.*`];
     if (this.source !== undefined) filters.push(names.subject);
+    const sentAt = this.now();
     const lists = await Promise.all(filters.map((filter) => api.subjects(names.jobs, filter)));
     const counts = new Map(lists.flatMap((list) => [...list]));
     for (const consumer of consumers.all) {
-      if (consumer !== consumers.primary) consumer.counted(counts.get(consumer.subject) ?? 0);
+      if (consumer !== consumers.primary) consumer.counted(counts.get(consumer.subject) ?? 0, sentAt);
     }
   }
 

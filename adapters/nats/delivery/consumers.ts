@@ -77,8 +77,9 @@ export class Consumer {
   }
 
   /** Call with how many messages the stream has for it, held ones included. */
-  counted(messages: number): void {
-    this.ready = messages > 0;
+  counted(messages: number, sentAt: number): void {
+    // The count may lack a job that came in after its request was sent.
+    this.ready = messages > 0 || this.#gotJobAt >= sentAt;
     this.probeAt = Number.POSITIVE_INFINITY;
     if (messages === 0) this.#misses = 0;
   }
