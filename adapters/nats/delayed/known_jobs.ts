@@ -35,6 +35,8 @@ export class DelayedJobs {
   toList: number = FIRST_LISTED;
   /** True if the last jobs that came due were many and small. */
   areSmall = false;
+  /** True if the last read of due jobs has failed. It outlasts the connection. */
+  hasReadFailed = false;
   readonly #subjects = new Set<string>();
   /** Earliest first. A removed job stays until it is the first one. */
   #levels: PerLevel<DelayedJob[]> = [[], [], []];

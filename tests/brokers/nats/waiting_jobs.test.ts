@@ -3,7 +3,9 @@ import { describe, expect, test } from "bun:test";
 import { queue } from "../../../runtimes/app/mod.ts";
 import { eventually } from "../../support/eventually.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
+import { tapped } from "../../support/nats_tap.ts";
 import { sized } from "../../support/sized.ts";
+import { appOn } from "./keys/apps.ts";
 import { cronOf, fill, meteredApp } from "./metered_app.ts";
 
 const DAY_MS = 86_400_000;
@@ -86,6 +88,30 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
     );
     await worker.close();
     expect(ran).toHaveLength(count);
+  });
+
+  // The server cuts a connection like this if the replies are large, and the client is slow.
+  test("due jobs run although each read of many loses its connection", async () => {
+    const { ran, work, jobs, untilReady } = await setUp();
+    await fill(jobs, work, 130, (n) => ({ body: n, delay: 1 }));
+    await untilReady(130);
+    let cuts = 0;
+    const openWebSocket = (url) => {
+      const socket = tapped((text) => {
+        if (text.split("MSG.GET").length < 60) return;
+        cuts += 1;
+        socket.close();
+      })(url);
+      return socket;
+    };
+    const worker = appOn(nats.connect({ openWebSocket }), work);
+    await worker.start();
+    await eventually(
+      () => ran.length,
+      (length) => length >= 130 || cuts > 2,
+    );
+    await worker.close();
+    expect([new Set(ran).size, cuts]).toEqual([130, 1]);
   });
 
   test("a cron's cost does not grow with the keys that wait", async () => {
