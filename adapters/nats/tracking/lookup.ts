@@ -127,7 +127,8 @@ export class Lookup {
       uids.push(kept.uid);
       // A plain job gets its record with its ack, which may have begun since the records were read.
       const isNew = states.includes("held") && (await this.#endedWithin(api, kept.job, MAX_LOOKUP_MS));
-      const entry = isNew && (await store.read<JobRecord>(api, jobRecordKey({ id, uid: kept.uid })));
+      const stored = isNew && (await store.read<JobRecord>(api, jobRecordKey({ id, uid: kept.uid })));
+      const [entry] = stored ? await this.#records.withoutRevived(api, [stored]) : [];
       if (entry && isSettling(entry.value)) return { kind: "tracked", state: "held", entry };
     }
     const { index, keepIds } = this.#queue.options;
