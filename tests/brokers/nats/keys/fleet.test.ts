@@ -73,10 +73,10 @@ async function startFleet(
         (missing) => missing.length === 0,
       );
       for (const [name, limits] of QUEUES) {
-        const { faults, judged } = judge(
-          notes().filter(({ queue }) => queue === name) as WorkerNote[],
-          limits,
-        );
+        const own = notes().filter(({ queue }) => queue === name);
+        const { faults, judged } = judge(own as WorkerNote[], limits);
+        // A seed does not repeat the timing, so keep the evidence.
+        if (faults.length > 0) console.log(JSON.stringify(own));
         expect(faults, `${name}, SEED=${SEED}`).toEqual([]);
         expect(judged).toBeGreaterThan(count / 2);
       }

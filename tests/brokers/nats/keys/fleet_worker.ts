@@ -6,7 +6,8 @@ import { LIMITS, notedAttempt, notingLeases } from "./judge.ts";
 const { root, file, broker, lease, isDrain } = JSON.parse(process.argv[2] as string);
 const { NatsBroker } = await import(`${root}/adapters/nats/mod.ts`);
 const { createJobs, queue } = await import(`${root}/runtimes/app/mod.ts`);
-const note = (queue: string, note: object) => appendFileSync(file, `\n${JSON.stringify({ queue, ...note })}`);
+const note = (queue: string, note: object) =>
+  appendFileSync(file, `\n${JSON.stringify({ queue, root, pid: process.pid, ...note })}`);
 const options = { concurrency: 10, lease, maxAttempts: 100 };
 
 const handlers = Object.entries(LIMITS).map(([name, limits]) =>
