@@ -5,7 +5,7 @@
  * @module
  */
 // In your app, all of these come from `eddy/app`. The command line does without its cron library.
-import { createJobs } from "../runtimes/app/process/jobs.ts";
+import { createJobs } from "../runtimes/app/process_jobs.ts";
 import { type Broker, drain, type Platform, queue, resolveOptions } from "../src/mod.ts";
 
 export interface DemoDeps {

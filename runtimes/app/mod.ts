@@ -11,7 +11,7 @@ export type { Jobs } from "./app_jobs.ts";
 export type { DrainOptions, RouteHandler, StartOptions } from "./host.ts";
 export type { Partition } from "./jobs.ts";
 export type { JobsOptions } from "./options/options.ts";
-export { createJobs } from "./process/jobs.ts";
+export { createJobs } from "./process_jobs.ts";
 export type { ProducerMethods } from "./producer/lazy_producer.ts";
 export type { CronOptions } from "./routes/cron.ts";
 export type { Authorization, DashboardOptions } from "./routes/dashboard.ts";

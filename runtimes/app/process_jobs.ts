@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { NotSupportedError } from "../../../src/errors.ts";
-import { newAsyncContext } from "../../platform/shared/async_context.ts";
-import type { Jobs } from "../app_jobs.ts";
-import type { ObjectClass } from "../host.ts";
-import { jobsOn } from "../jobs.ts";
-import type { GivenOptions } from "../options/options.ts";
-import { dashboardRoute } from "../routes/dashboard.ts";
-import { commandHooks } from "./command_hooks.ts";
-import { processHost } from "./host.ts";
+import { NotSupportedError } from "../../src/errors.ts";
+import { newAsyncContext } from "../platform/shared/async_context.ts";
+import type { Jobs } from "./app_jobs.ts";
+import type { ObjectClass } from "./host.ts";
+import { jobsOn } from "./jobs.ts";
+import type { GivenOptions } from "./options/options.ts";
+import { commandHooks } from "./process/command_hooks.ts";
+import { processHost } from "./process/host.ts";
+import { dashboardRoute } from "./routes/dashboard.ts";
 
 /**
  * Creates your app's jobs. It connects when it is first used, so it can stand at the top of a module.
