@@ -19,6 +19,21 @@ export function tapped(seen: (text: string) => void): (url: string) => WebSocket
   };
 }
 
+/** Like `tapped`, but `seen` gets all that was sent since the server's last message. */
+export function tappedBursts(seen: (text: string) => void): (url: string) => WebSocket {
+  return (url) => {
+    let burst = "";
+    const socket = tapped((text) => {
+      burst += text;
+      seen(burst);
+    })(url);
+    socket.addEventListener("message", () => {
+      burst = "";
+    });
+    return socket;
+  };
+}
+
 /** A WebSocket that waits for `before` each time before it sends a frame. Frames keep their order. */
 export function gated(before: (text: string) => Promise<void>): (url: string) => WebSocket {
   return (url) => {

@@ -17,6 +17,8 @@ export interface DelayedListing {
   readonly listedUntil: Readonly<PerLevel<number>>;
 }
 
+/** The most jobs of a level that are moved at once. */
+export const MAX_MOVED = 256;
 /** How many jobs of a level the first listing has. Later ones have more, up to a page of the server. */
 const FIRST_LISTED = 128;
 const MAX_LISTED = 65_536;
@@ -35,8 +37,8 @@ export class DelayedJobs {
   toList: number = FIRST_LISTED;
   /** True if the last jobs that came due were many and small. */
   areSmall = false;
-  /** True if the last read of due jobs has failed. It outlasts the connection. */
-  hasReadFailed = false;
+  /** How many jobs of a level the next move may have. It outlasts the connection. */
+  maxMoved: number = MAX_MOVED;
   readonly #subjects = new Set<string>();
   /** Earliest first. A removed job stays until it is the first one. */
   #levels: PerLevel<DelayedJob[]> = [[], [], []];

@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { queue } from "../../../runtimes/app/mod.ts";
 import { eventually } from "../../support/eventually.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
-import { tapped } from "../../support/nats_tap.ts";
+import { tappedBursts } from "../../support/nats_tap.ts";
 import { sized } from "../../support/sized.ts";
 import { appOn } from "./keys/apps.ts";
 import { cronOf, fill, meteredApp } from "./metered_app.ts";
@@ -90,15 +90,19 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
     expect(ran).toHaveLength(count);
   });
 
-  // The server cuts a connection like this if the replies are large, and the client is slow.
-  test("due jobs run although each read of many loses its connection", async () => {
+  // A connection breaks like this if the bodies are large, and the client or its link is slow.
+  test.each([
+    ["read of many", 130, 0, (text) => text.split("MSG.GET").length >= 60],
+    ["read of ten large ones", 20, 300_000, (text) => text.split("MSG.GET").length >= 10],
+    ["write of 2 MB", 20, 300_000, (text) => text.length >= 2_000_000],
+  ])("due jobs run although each %s loses its connection", async (_, count, bytes, isTooMuch) => {
     const { ran, work, jobs, untilReady } = await setUp();
-    await fill(jobs, work, 130, (n) => ({ body: n, delay: 1 }));
-    await untilReady(130);
+    await fill(jobs, work, count, (n) => ({ body: `${n}`.padEnd(bytes), delay: 1 }));
+    await untilReady(count);
     let cuts = 0;
     const openWebSocket = (url) => {
-      const socket = tapped((text) => {
-        if (text.split("MSG.GET").length < 60) return;
+      const socket = tappedBursts((text) => {
+        if (socket.readyState !== WebSocket.OPEN || !isTooMuch(text)) return;
         cuts += 1;
         socket.close();
       })(url);
@@ -108,10 +112,10 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
     await worker.start();
     await eventually(
       () => ran.length,
-      (length) => length >= 130 || cuts > 2,
+      (length) => length >= count || cuts > 2,
     );
     await worker.close();
-    expect([new Set(ran).size, cuts]).toEqual([130, 1]);
+    expect([new Set(ran).size, cuts]).toEqual([count, 1]);
   });
 
   test("a cron's cost does not grow with the keys that wait", async () => {

@@ -4,6 +4,7 @@ import { createJobs, queue } from "../../../../runtimes/app/mod.ts";
 import { farAway } from "../../../hosts/busy/distance.ts";
 import { eventually } from "../../../support/eventually.ts";
 import { natsForFile } from "../../../support/nats_fixture.ts";
+import { tappedBursts } from "../../../support/nats_tap.ts";
 import { sized } from "../../../support/sized.ts";
 import { fill, meteredApp } from "../metered_app.ts";
 import { untilEmpty } from "./apps.ts";
@@ -70,6 +71,19 @@ describe.each([...sized(["newest"], ["2.9", "newest"])])("nats-server %s", (vers
     expect(await app.jobs.drain()).toMatchObject({ acked: 300, stopped: "empty" });
     expect(Object.groupBy(ran, keyOf)).toEqual(Object.groupBy(upTo(300), keyOf));
     await untilEmpty(jobs, work.name);
+  });
+
+  test("a stock of large jobs is copied in parts that a slow link can carry", async () => {
+    const work = queue(nats.name()).handle(() => {}, { concurrency: 8, prefetch: 40 });
+    const producer = await backlog(work, 150, () => ({ body: "x".repeat(50_000) }));
+    let largest = 0;
+    const openWebSocket = tappedBursts(({ length }) => {
+      largest = Math.max(largest, length);
+    });
+    await using app = await distantApp(work, { openWebSocket });
+    await app.jobs.start();
+    expect(await untilEmpty(producer, work.name)).toMatchObject({ failed: 0 });
+    expect(largest).toBeWithin(50_000, 3_000_000);
   });
 
   test("batches of one key are full", async () => {
