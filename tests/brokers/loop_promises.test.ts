@@ -269,6 +269,72 @@ describe.each(Object.entries(SERVERS))("%s", (_, start) => {
       },
     );
 
+    test.concurrent("another queue gets a turn between two attempts that run alone", async () => {
+      const [work, other] = [queue("suspects"), queue("neighbour")];
+      const options = { ...SHORT_LEASE, maxAttempts: 2, concurrency: 3, prefetch: 3 };
+      await using first = await app([work.handle(() => new Promise(() => {}), options)], { abortWaitMs: 50 });
+      await first.begin(3);
+      await until("all have started", () => first.all("started").length === 3);
+      await loseLease(first);
+      const order = [];
+      const suspect = async () => {
+        if (order.length === 0) await second.jobs.enqueue(other, null);
+        order.push("begins");
+        await Bun.sleep(1_500);
+        order.push("ends");
+      };
+      await using second = await app([
+        work.handle(suspect, options),
+        other.handle(() => order.push("other")),
+      ]);
+      await second.jobs.start();
+      await until("all have run", () => order.length === 7);
+      expect(order.join(" ")).toMatch(/^(begins ends )+other( begins ends)+$/);
+    });
+
+    test.concurrent.each([
+      [10, "late"],
+      [18, "again"],
+    ])("a job that returns %p leases after its late success has the result %p", async (leases, result) => {
+      const succeed = async () => {
+        await reader.jobs.pauseQueue(work);
+        await loseLease(worker);
+        return "late";
+      };
+      const handle = ({ attempt }) => (attempt === 1 ? succeed() : "again");
+      const work = queue(`remembered-${leases}`).handle(handle, { ...SHORT_LEASE, lease: "4s" });
+      await using worker = await app([work]);
+      await using reader = await app([work]);
+      await worker.begin();
+      await worker.emits("lost");
+      worker.link.mend();
+      await Bun.sleep(leases * 4_000);
+      await reader.jobs.resumeQueue(work);
+      expect(await resultOf(reader.jobs, work)).toBe(result);
+    });
+
+    test.concurrent("a late success leaves a dead letter that its parent knows of", async () => {
+      const handle = async ({ id }) => {
+        await loseLease(first);
+        await second.jobs.start();
+        const seen = await resultOf(second.jobs, parent);
+        first.link.mend();
+        ended.resolve({ id, seen });
+      };
+      const ended = Promise.withResolvers();
+      const child = queue("child").handle(handle, { ...SHORT_LEASE, maxAttempts: 1 });
+      const parent = queue("parent").workflow(
+        (run) => run.invoke("child", child, null).catch(({ name }) => name),
+        KEPT,
+      );
+      await using second = await app([parent, child]);
+      await using first = await app([parent, child]);
+      await first.begin();
+      const { id, seen } = await ended.promise;
+      await first.reportsLateSuccess();
+      expect([seen, (await second.jobs.find(child, id))?.state]).toEqual(["ChildFailedError", "dead"]);
+    });
+
     test.concurrent("a late success with an unknown end is reported, and can still count", async () => {
       const handle = () => loseLease(worker).then(() => "late");
       const work = queue("unknown").handle(handle, { ...SHORT_LEASE, maxAttempts: 1 });
