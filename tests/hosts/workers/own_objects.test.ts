@@ -28,6 +28,9 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     app = await deployObjects(broker, QUEUES, { objects }, { vars: { RUNS: "1" } });
   });
   afterEach(async () => {
+    // The tests share one service, so a call that is still open would count for the next test.
+    for (const queue of Object.keys(QUEUES)) await app.finish(queue);
+    expect([...app.service.open.keys()]).toEqual([]);
     expect(app.repeated()).toEqual([]);
     expect([...app.effects.keys()].filter((name) => /^error|^(?!.*retried).*again/.test(name))).toEqual([]);
     expect((await app.workerd.records()).filter(({ refused, error }) => refused > 0 || error)).toEqual([]);
@@ -191,6 +194,5 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     app.effects.delete("alert");
     await app.call("cancel", "runs", id);
     await app.saw("aborted.held-child");
-    app.release();
   });
 });
