@@ -53,6 +53,8 @@ export interface JobRecord extends HasOutbox, Pick<Identity, "key" | "unique"> {
   readonly forcedTurn?: number | undefined;
   /** Names the delivery that has the job, or had it last. */
   readonly holder?: string | undefined;
+  /** When that delivery's lease ends without a renewal. A time of the server. */
+  readonly heldUntil?: number | undefined;
   /** That delivery's attempt, with the missed deliveries. */
   readonly attempt?: number | undefined;
   /** The deliveries that reached no worker. It names their turn, because workers of 0.7.0 never reset it. */
@@ -208,9 +210,9 @@ export function ended(record: JobRecord, state: "done" | "cancelled"): JobRecord
 }
 
 export function cancelled(record: JobRecord, queue: string): JobRecord {
-  const { id, ties, children, state, isInTurn } = record;
+  const { id, ties, children, state, isInTurn, heldUntil } = record;
   return withEffects(
-    { ...ended(record, "cancelled"), wasHeld: state === "held", isInTurn },
+    { ...ended(record, "cancelled"), wasHeld: state === "held", isInTurn, heldUntil },
     {
       toJobs: messagesOfDeleted({ queue, id }, ties, children),
       toGroups: messagesOf(ties[MEMBER_HEADER], state === "dead" ? "discarded" : "cancelled"),

@@ -1,4 +1,4 @@
-/** A running job of a key stays with its worker when the server forgets that delivery, and repeats it. */
+/** A running job of a key stays with its worker when the server repeats its delivery. */
 import { expect, test } from "bun:test";
 import { queue } from "../../../../runtimes/app/mod.ts";
 import { natsForFile } from "../../../support/nats_fixture.ts";
@@ -24,6 +24,7 @@ async function setUp() {
   return {
     consumer,
     enqueue: (body, options) => one.enqueue(work, body, options),
+    cancel: (id) => one.cancel(work, id),
     pull: (request = { batch: 1 }) =>
       nats.operator.nc.request(`$JS.API.CONSUMER.MSG.NEXT.${consumer}`, JSON.stringify(request), once),
     async start() {
@@ -66,3 +67,18 @@ test("a consumer that has lost its state repeats a redelivery, as a new leader o
   await nak(await pull());
   await finish(2);
 });
+
+test.each(["running", "cancelled"])(
+  "a %s job keeps its turn if its lease ends early at the server",
+  async (state) => {
+    const { enqueue, cancel, pull, start, finish } = await setUp();
+    const { id } = await enqueue("keyed", { key: "a" });
+    await enqueue("next", { key: "a" });
+    const first = await pull();
+    await nak(first);
+    await start();
+    if (state === "cancelled") await cancel(id);
+    await nak(first);
+    await finish(3);
+  },
+);
