@@ -21,6 +21,34 @@ interface Link {
   readonly tcp: TcpLink;
 }
 
+/** Resolves when every node answers JetStream requests, and a stream can have a replica on each. */
+export async function untilFormed(nodes: readonly NatsServer[]): Promise<void> {
+  for (const node of nodes) {
+    await within(READY_MS, `${node.url} answers JetStream requests`, async () => {
+      const answer = await askOnce<{ error?: unknown }>(node, "STREAM.NAMES");
+      return answer !== undefined && answer.error === undefined;
+    });
+  }
+  const [first] = nodes as [NatsServer];
+  const stream = { name: "READY", subjects: ["ready"], num_replicas: nodes.length };
+  const isPlaced = async () => {
+    const answer = await askOnce<{ error?: unknown }>(first, "STREAM.CREATE.READY", stream);
+    return answer !== undefined && answer.error === undefined;
+  };
+  const place = (ms: number) => within(ms, "the leader knows all nodes", isPlaced);
+  // The leader can miss a node that joins during the first election, until that node starts again.
+  for (const node of nodes) {
+    const isKnown = await place(KNOWN_MS).then(
+      () => true,
+      () => false,
+    );
+    if (isKnown) break;
+    await node.restart();
+  }
+  await place(READY_MS);
+  await askOnce(first, "STREAM.DELETE.READY");
+}
+
 export class NatsCluster {
   readonly nodes: readonly NatsServer[];
   readonly #links: readonly Link[];
@@ -61,9 +89,8 @@ export class NatsCluster {
         });
       }),
     );
-    const cluster = new NatsCluster(nodes, links, deadEnd);
-    await cluster.ready();
-    return cluster;
+    await untilFormed(nodes);
+    return new NatsCluster(nodes, links, deadEnd);
   }
 
   get urls(): string[] {
@@ -85,34 +112,6 @@ export class NatsCluster {
   /** Restores all links. */
   mend(): void {
     for (const { tcp } of this.#links) tcp.mend();
-  }
-
-  /** Resolves when every node answers JetStream requests, and a stream can have a replica on each. */
-  async ready(): Promise<void> {
-    for (const node of this.nodes) {
-      await within(READY_MS, `${node.url} answers JetStream requests`, async () => {
-        const answer = await askOnce<{ error?: unknown }>(node, "STREAM.NAMES");
-        return answer !== undefined && answer.error === undefined;
-      });
-    }
-    const [first] = this.nodes as [NatsServer];
-    const stream = { name: "READY", subjects: ["ready"], num_replicas: SIZE };
-    const isPlaced = async () => {
-      const answer = await askOnce<{ error?: unknown }>(first, "STREAM.CREATE.READY", stream);
-      return answer !== undefined && answer.error === undefined;
-    };
-    const place = (ms: number) => within(ms, "the leader knows all nodes", isPlaced);
-    // The leader can miss a node that joins during the first election, until that node starts again.
-    for (const node of this.nodes) {
-      const isKnown = await place(KNOWN_MS).then(
-        () => true,
-        () => false,
-      );
-      if (isKnown) break;
-      await node.restart();
-    }
-    await place(READY_MS);
-    await askOnce(first, "STREAM.DELETE.READY");
   }
 
   /**

@@ -8,9 +8,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { freePort } from "../../../support/kept_server.ts";
+import { untilFormed } from "../../../support/nats_cluster.ts";
 import { type NatsVersion, startNats } from "../../../support/nats_server.ts";
 import { Operator } from "../../../support/nats_tap.ts";
-import { until } from "../../../support/until.ts";
 import { appOn } from "./apps.ts";
 
 /** Versions, and their numbers of nodes. */
@@ -30,15 +30,9 @@ export async function startServers(stack: AsyncDisposableStack, version: NatsVer
     return stack.adopt(server, () => server.stop());
   });
   const servers = await Promise.all(starting);
+  await untilFormed(servers);
   const url = servers.map((one) => one.url);
   const operator = stack.adopt(await Operator.connect(url[0]!), (one) => one.close());
-  const stream = JSON.stringify({ name: "READY", num_replicas: replicas });
-  await until("a stream gets its replicas", () =>
-    operator.nc.request("$JS.API.STREAM.CREATE.READY", stream, { timeout: 1_000 }).then(
-      (reply) => !("error" in reply.json<object>()),
-      () => false,
-    ),
-  );
   const connect = (...queues: Parameters<typeof appOn>[1][]) =>
     stack.adopt(appOn(new NatsBroker({ url, replicas, onWarning() {} }), ...queues), (app) => app.close());
   return { broker: { url, replicas }, servers, operator, connect };
