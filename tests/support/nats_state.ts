@@ -8,6 +8,7 @@ import { resolveNatsOptions } from "../../adapters/nats/options.ts";
 import { QueueParts } from "../../adapters/nats/queue.ts";
 import { NatsQueueState } from "../../adapters/nats/queue_state.ts";
 import { PAUSED_TAIL } from "../../adapters/nats/streams/names.ts";
+import type { JobRecord } from "../../adapters/nats/tracking/record.ts";
 import type { NatsFixture } from "./nats_fixture.ts";
 import { until } from "./until.ts";
 
@@ -65,6 +66,25 @@ export async function forgetMessageIds({ operator }: NatsFixture, queue: string)
   await operator.api(`STREAM.UPDATE.EDDY_JOBS_${queue}`, config);
 }
 
+/** Ends a delivery's lease now, both at the server and in the record of a job that is held. */
+export async function expireLease({ operator }: NatsFixture, ackSubject: string): Promise<void> {
+  const [, , jobs] = ackSubject.split(".") as [string, string, string];
+  const stream = jobs.replace("EDDY_JOBS_", "EDDY_STATE_");
+  const { state } = await operator.api<{ state?: { subjects?: object } }>(`STREAM.INFO.${stream}`, {
+    subjects_filter: "*.*.*.job.>",
+  });
+  const { streams } = await operator.nc.jetstreamManager();
+  for (const subject of Object.keys(state?.subjects ?? {})) {
+    const stored = await streams.getMessage(stream, { last_by_subj: subject });
+    const record = stored.json<JobRecord>();
+    if (record.state !== "held") continue;
+    stored.header.set("Nats-Expected-Last-Subject-Sequence", String(stored.seq));
+    const expired = JSON.stringify({ ...record, heldUntil: 0 });
+    await operator.nc.jetstream().publish(subject, expired, { headers: stored.header });
+  }
+  await operator.publish(ackSubject, "-NAK");
+}
+
 /** A client whose messages stop arriving after a number of writes. */
 export class DyingClient {
   writesLeft = Infinity;
@@ -97,7 +117,7 @@ export class DyingClient {
   }
 
   /** Has the server deliver the client's last job again, as it would after the lease. */
-  async expireLease({ operator }: NatsFixture): Promise<void> {
-    if (this.#lastAckSubject !== undefined) await operator.publish(this.#lastAckSubject, "-NAK");
+  async expireLease(nats: NatsFixture): Promise<void> {
+    if (this.#lastAckSubject !== undefined) await expireLease(nats, this.#lastAckSubject);
   }
 }

@@ -11,7 +11,7 @@ import {
 } from "../../../src/broker.ts";
 import { eventually } from "../../support/eventually.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
-import { DyingClient } from "../../support/nats_state.ts";
+import { DyingClient, expireLease } from "../../support/nats_state.ts";
 import { gated, Operator, tapped } from "../../support/nats_tap.ts";
 
 const nats = natsForFile();
@@ -61,7 +61,7 @@ test("a worker that carries out its save late replaces no newer record", async (
   await save(slow, delivery, "1", [write("page", "1")]);
   const late = save(slow, delivery, "2", [write("page", "2")]);
   await stalled.promise;
-  await nats.operator.publish(ackSubject, "-NAK");
+  await expireLease(nats, ackSubject);
   await save(queue, await next(queue), "3", [write("page", "3")]);
   resumed.resolve();
   await late;
@@ -90,7 +90,7 @@ test.each([
   await save(slow, delivery, "1", [...writes("1"), write("third", "1")]);
   const late = save(slow, delivery, "2", [...writes("2"), write("third")]);
   await stalled.promise;
-  await nats.operator.publish(/\$JS\.ACK\.\S+/.exec(sent)![0], "-NAK");
+  await expireLease(nats, /\$JS\.ACK\.\S+/.exec(sent)![0]);
   await save(queue, await next(queue), "3", [...writes("3"), write("third", "3")]);
   resumed.resolve();
   await late;
