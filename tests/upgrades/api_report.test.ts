@@ -19,6 +19,7 @@ test.each([
   ["23faddf0", "fd6da10aa910e48965ef1813ddad725c991eac8210a35a47062e6a405f408f1c"],
   ["99d39dbd", "8c0320b8c6a3b02c4fce1e53aa3a72b751e61cf8e2980b8bba4c04ec72d8cb51"],
   ["8ee1cb49", "c71065dca2717ae993e4e3259aa41aca6ee8b048a4cf8075c17c7afa42e3b104"],
+  ["32f92b50", "804aa4b2dcb182f00b4975dd41805736bcbddec60d20921b1292ef0ab606f2e9"],
 ])("the report of release %s is unchanged", async (commit, checksum) => {
   const text = await Bun.file(join(API, "reports", `${commit}.txt`)).text();
   expect(Bun.SHA256.hash(text, "hex")).toBe(checksum);
