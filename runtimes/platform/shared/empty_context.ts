@@ -27,14 +27,13 @@ const ofImport = /* @__PURE__ */ (() =>
   AsyncResource && !("WebSocketPair" in globalThis) ? new AsyncResource("eddy") : undefined)();
 
 let proven: Promise<Trick | undefined> | undefined;
-let ofBun: Promise<Resource> | undefined;
 
 export async function emptyContext(marked: InContext = (run) => run()): Promise<InContext> {
   const Resource = AsyncResource;
   // On workerd, a context cannot be kept for a later request.
   if (Resource === undefined || ofImport === undefined)
     return await outsideRequests(() => marked(captureContext));
-  proven ??= prove(trickOfRuntime(), Resource);
+  proven ??= firstProven(tricksOfRuntime(), Resource);
   const unmarked = (await (await proven)?.(Resource)) ?? ofImport;
   const empty = await unmarked.runInAsyncScope(() => marked(() => new Resource("eddy")));
   if ("Bun" in globalThis || "Deno" in globalThis) return (run) => empty.runInAsyncScope(run);
@@ -42,7 +41,7 @@ export async function emptyContext(marked: InContext = (run) => run()): Promise<
   return (run) => empty.runInAsyncScope(() => new Resource("eddy")).runInAsyncScope(run);
 }
 
-/** Calls `run` in an empty context on Bun and workerd, which pass none to a timeout's listeners. */
+/** Calls `run` in an empty context on workerd and before Bun 1.5, which pass none to a timeout's listeners. */
 export function outsideRequests<T>(run: () => T): Promise<T> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(0);
@@ -55,18 +54,37 @@ export function outsideRequests<T>(run: () => T): Promise<T> {
   });
 }
 
-function trickOfRuntime(): Trick | undefined {
-  if ("Bun" in globalThis) return (Resource) => (ofBun ??= outsideRequests(() => new Resource("eddy")));
+function tricksOfRuntime(): Trick[] {
+  if ("Bun" in globalThis) return [once(fromTimeout), once(fromNewModule)];
   const { Deno } = globalThis as unknown as Globals;
-  if (Deno === undefined) return withoutSymbols;
+  if (Deno === undefined) return [withoutSymbols];
   const clear = Deno[Deno.internal]?.core?.setAsyncContext;
   // Supabase hides `internal`. A timeout would not do: Deno's event loop keeps the context of an `import()`.
-  if (clear === undefined) return undefined;
-  return (Resource) =>
-    new Resource("eddy").runInAsyncScope(() => {
-      clear(undefined);
-      return new Resource("eddy");
-    });
+  if (clear === undefined) return [];
+  return [
+    (Resource) =>
+      new Resource("eddy").runInAsyncScope(() => {
+        clear(undefined);
+        return new Resource("eddy");
+      }),
+  ];
+}
+
+function once(trick: Trick): Trick {
+  let empty: ReturnType<Trick> | undefined;
+  return (Resource) => (empty ??= trick(Resource));
+}
+
+function fromTimeout(Resource: ResourceClass): Promise<Resource> {
+  return outsideRequests(() => new Resource("eddy"));
+}
+
+/** From 1.4 on, Bun evaluates a module in an empty context. The random text keeps it out of Bun's cache. */
+async function fromNewModule(): Promise<Resource> {
+  const source = `import { AsyncResource } from "node:async_hooks";
+    export default new AsyncResource("eddy"); // ${crypto.randomUUID()}`;
+  const url = `data:text/javascript;base64,${btoa(source)}`;
+  return (await import(/* webpackIgnore: true */ /* @vite-ignore */ url)).default;
 }
 
 /** Node passes its context everywhere. A resource has it under symbols, beside its two ids. */
@@ -77,15 +95,17 @@ function withoutSymbols(Resource: ResourceClass): Resource {
   return empty;
 }
 
-/** Returns the trick if it hides a marker. Otherwise warns. */
-async function prove(trick: Trick | undefined, Resource: ResourceClass): Promise<Trick | undefined> {
+/** Returns the first trick that hides a marker. Warns if all fail. */
+async function firstProven(tricks: Trick[], Resource: ResourceClass): Promise<Trick | undefined> {
   const marker = newAsyncContext();
-  if (trick === undefined || marker === undefined) return undefined;
-  const isHidden = await marker
-    .run(true, async () => (await trick(Resource)).runInAsyncScope(() => marker.getStore() === undefined))
-    .catch(() => false);
-  marker.disable();
-  if (isHidden) return trick;
+  if (tricks.length === 0 || marker === undefined) return undefined;
+  for (const trick of tricks) {
+    const isHidden = await marker
+      .run(true, async () => (await trick(Resource)).runInAsyncScope(() => marker.getStore() === undefined))
+      .catch(() => false);
+    marker.disable();
+    if (isHidden) return trick;
+  }
   const message =
     "Cannot empty an async context on this version of the runtime, so jobs see the context in which Eddy " +
     "was imported. Import Eddy at start-up, and not inside a request";
