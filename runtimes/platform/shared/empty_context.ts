@@ -83,8 +83,9 @@ function fromTimeout(Resource: ResourceClass): Promise<Resource> {
 async function fromNewModule(): Promise<Resource> {
   const source = `import { AsyncResource } from "node:async_hooks";
     export default new AsyncResource("eddy"); // ${crypto.randomUUID()}`;
-  const url = `data:text/javascript;base64,${btoa(source)}`;
-  return (await import(/* webpackIgnore: true */ /* @vite-ignore */ url)).default;
+  // Bundlers rewrite any `import()` that they see, and a build can drop the comments that tell them not to.
+  const load = new Function("url", "return import(url)");
+  return (await load(`data:text/javascript;base64,${btoa(source)}`)).default;
 }
 
 /** Node passes its context everywhere. A resource has it under symbols, beside its two ids. */
