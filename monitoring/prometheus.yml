@@ -7,7 +7,7 @@ scrape_configs:
   - job_name: eddy
     static_configs:
       - targets: ["127.0.0.1:8787"]
-    # If the worker has a token, write its EDDY_HTTP_READ_TOKEN into a file beside this one:
+    # If the worker has EDDY_TOKEN, also give it EDDY_HTTP_READ_TOKEN, and write that into a file beside this one:
     # authorization:
     #   credentials_file: eddy-read-token
 # Prometheus only shows alerts. An Alertmanager sends them to people:

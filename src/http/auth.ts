@@ -76,6 +76,10 @@ export function guard(options: GuardOptions): MiddlewareHandler {
   };
 }
 
+const UNAUTHORIZED =
+  "The Bearer token is missing or wrong. This server has a token, such as EDDY_TOKEN, so callers on every " +
+  "address need it. Send the header Authorization: Bearer TOKEN";
+
 /** Returns the {@linkcode guard} of an app that requires a token. */
 export function tokenGuard({ token, readToken }: GuardOptions): MiddlewareHandler {
   if (readToken !== undefined) assertReadToken(readToken, token);
@@ -86,8 +90,7 @@ export function tokenGuard({ token, readToken }: GuardOptions): MiddlewareHandle
     const given = /^Bearer +(\S+)\s*$/i.exec(c.req.header("authorization") ?? "")?.[1] ?? "";
     if (!(await isFull(given))) {
       if (!(await isRead?.(given))) {
-        const message = "The Bearer token is missing or wrong. Send the header Authorization: Bearer TOKEN";
-        throw new Refusal(401, "unauthorized", message);
+        throw new Refusal(401, "unauthorized", UNAUTHORIZED);
       }
       c.set(ACCESS, "read" satisfies Access);
       if (!READ_METHODS.some((method) => method === c.req.method)) throw readOnly("can change nothing");
@@ -172,7 +175,8 @@ function assertFromThisMachine(url: string, origin: string | undefined): void {
   }
 }
 
-const SET_TOKEN = "Set a token (EDDY_HTTP_TOKEN), and send it as the header Authorization: Bearer TOKEN";
+const SET_TOKEN =
+  "Set a token (EDDY_TOKEN or EDDY_HTTP_TOKEN), and send it as the header Authorization: Bearer TOKEN";
 
 function hostOf(origin: string): string | undefined {
   return URL.canParse(origin) ? new URL(origin).host : undefined;

@@ -115,7 +115,7 @@ export function openApi(): OpenApi {
           type: "http",
           scheme: "bearer",
           description:
-            "The token in `EDDY_TOKEN` or `EDDY_HTTP_TOKEN`. On a loopback address it may be unset.",
+            "The token in `EDDY_TOKEN` or `EDDY_HTTP_TOKEN`. Only a server on a loopback address may have none.",
         },
       },
     },

@@ -6,11 +6,10 @@
 
 import type { Broker } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
-import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
+import { BrokerRefusedError } from "../../../src/errors.ts";
 import { createApp } from "../../../src/http/app.ts";
 import { assertReadToken, assertToken } from "../../../src/http/auth.ts";
 import type { LogSink } from "../../../src/log.ts";
-import { brokerBackoffMs } from "../../../src/util/async.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { launchWorker } from "../../../src/worker/worker.ts";
 import { type Address, type FetchHandler, type HttpServer, isLoopback } from "../../address.ts";
@@ -37,6 +36,7 @@ import {
 } from "../partitions/worker.ts";
 import { loadWorker } from "../process/load_worker.ts";
 import { logStrayFaults } from "../process/stray_faults.ts";
+import { waitForBroker } from "../process/wait_for_broker.ts";
 import { checkSources, withBroker } from "../queues.ts";
 
 /** The default of --max-body-bytes. */
@@ -53,8 +53,8 @@ export default defineCommand({
 
 After SIGTERM or SIGINT no new jobs start. Running jobs may finish within the worker's grace (default 10s).
 
-With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOKEN as
-\`Authorization: Bearer …\`. On a loopback address the token is optional. With EDDY_HTTP_READ_TOKEN they can only read.
+With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOKEN, or else EDDY_TOKEN, as
+\`Authorization: Bearer …\`. Only a loopback address works with neither. With EDDY_HTTP_READ_TOKEN they can only read.
 Port 0 chooses a free port.
 
 --watch follows scripts, package.json, tsconfig.json and deno.json below the current folder and FILE's, except in
@@ -72,10 +72,6 @@ node_modules and hidden folders. On Deno it needs -A.`,
       unit: "bytes",
       least: 1,
       help: `largest body in bytes of a job that comes by HTTP (default ${MAX_BODY_BYTES})`,
-    },
-    wait: {
-      kind: "switch",
-      help: "retry if the broker cannot be reached at the start",
     },
     ...PROCESS_FLAGS,
   },
@@ -144,9 +140,8 @@ function httpOptions(
     throw new UsageError("--max-body-bytes needs --http");
   }
   const address = addressOf(flag);
-  // On loopback, EDDY_TOKEN may be meant for `--url`, and must not close an API that needs no token.
-  const token =
-    context.env.EDDY_HTTP_TOKEN || (isLoopback(address) ? undefined : optional(context, "EDDY_TOKEN"));
+  // Loopback needs it too: behind a proxy, every visitor comes from there.
+  const token = context.env.EDDY_HTTP_TOKEN || optional(context, "EDDY_TOKEN");
   if (token === undefined) checkWithoutToken(context, address, log);
   if (token !== undefined) assertToken(token);
   const readToken = optional(context, "EDDY_HTTP_READ_TOKEN");
@@ -154,17 +149,19 @@ function httpOptions(
   return { address, token, readToken, maxBodyBytes: maxBodyBytes ?? MAX_BODY_BYTES };
 }
 
-/** Refuses to serve other machines without a token. On loopback, warns if the user may expect one. */
-function checkWithoutToken(context: Context, address: Address, log: LogSink): void {
+/** Refuses to serve other machines without a token. On loopback, warns if one may be set but hidden. */
+function checkWithoutToken({ shell }: Context, address: Address, log: LogSink): void {
+  const hidden =
+    shell.permits?.("env", "EDDY_TOKEN") === false
+      ? "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env"
+      : undefined;
   if (!isLoopback(address)) {
     throw new UsageError(
-      context.shell.permits?.("env", "EDDY_TOKEN") === false
-        ? "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env"
-        : "Missing EDDY_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
+      hidden ??
+        "Missing EDDY_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
     );
   }
-  if (optional(context, "EDDY_TOKEN") !== undefined)
-    log("warn", "HTTP is served without a token. To require one on loopback, set EDDY_HTTP_TOKEN", {});
+  if (hidden !== undefined) log("warn", `HTTP is served without a token. ${hidden}`, {});
 }
 
 /** Returns a variable that Deno need not permit. */
@@ -228,51 +225,17 @@ async function work(task: Work, begin: Begin): Promise<number> {
   }
 }
 
-/**
- * Starts the worker. With `wait` it retries until the broker can be reached. Returns undefined after a stop
- * signal.
- */
+/** Starts the worker. Returns undefined if a stop signal has ended `--wait`. */
 async function start(
-  task: Work,
+  { context: { platform }, definition, log, wait }: Work,
   broker: Broker,
   events: EventLog,
   stopping: AbortSignal,
 ): Promise<RunningWorker | undefined> {
-  const { platform } = task.context;
-  for (let failures = 1; ; failures += 1) {
-    try {
-      const running = await launchWorker(task.definition, {
-        broker,
-        platform,
-        log: task.log,
-        on: events.listener,
-      });
-      task.log("info", "Ready", {});
-      return running;
-    } catch (error) {
-      if (!task.wait || !(error instanceof BrokerError) || error instanceof BrokerRefusedError) throw error;
-      const retryInMs = brokerBackoffMs(failures, platform.random());
-      task.log("warn", "The broker cannot be reached; retrying", {
-        error: error.message,
-        retryInMs: Math.round(retryInMs),
-      });
-      await pause(platform, retryInMs, stopping);
-      if (stopping.aborted) return undefined;
-    }
-  }
-}
-
-function pause(platform: Context["platform"], ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      cancel();
-      signal.removeEventListener("abort", done);
-      resolve();
-    };
-    const cancel = platform.setTimer(ms, done);
-    if (signal.aborted) done();
-    else signal.addEventListener("abort", done);
-  });
+  const launch = () => launchWorker(definition, { broker, platform, log, on: events.listener });
+  const running = await (wait ? waitForBroker(launch, platform, log, stopping) : launch());
+  if (running !== undefined) log("info", "Ready", {});
+  return running;
 }
 
 /** The response until the worker has started. */

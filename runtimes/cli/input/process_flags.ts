@@ -11,6 +11,7 @@ import { printingLog } from "../output/log.ts";
 import { UsageError } from "./flags.ts";
 
 export const PROCESS_FLAGS = {
+  wait: { kind: "switch", help: "retry if the broker cannot be reached at the start" },
   watch: { kind: "switch", help: "restart gracefully when a source file or a .env file changes" },
   json: { kind: "switch", help: "log JSON lines" },
   verbose: { kind: "switch", help: "also log each job and claim" },

@@ -287,13 +287,12 @@ describe("HTTP next to the worker", () => {
     expect(up.server.asked).toHaveLength(4);
   });
 
-  test.each([
-    ["0.0.0.0:0", 401],
-    ["127.0.0.1:0", 200],
-  ])("with EDDY_TOKEN on %s, a caller without it gets %i", async (address, status) => {
+  test.each(["0.0.0.0:0", "127.0.0.1:0"])("EDDY_TOKEN is asked for on %s", async (address) => {
     await using up = await serving(["--http", address, "--json"], { EDDY_TOKEN: SECRET });
-    expect((await fetch(`${up.url.replace("0.0.0.0", "127.0.0.1")}/v1/queues`)).status).toBe(status);
-    expect((up.worker.out + up.worker.err).includes("served without a token")).toBe(status === 200);
+    const url = `${up.url.replace("0.0.0.0", "127.0.0.1")}/v1/queues`;
+    const refused = await fetch(url);
+    expect([refused.status, await refused.text()]).toEqual([401, expect.stringContaining("EDDY_TOKEN")]);
+    expect((await fetch(url, { headers: { authorization: `Bearer ${SECRET}` } })).status).toBe(200);
   });
 
   test("with a token rejects callers without it, and never shows it", async () => {
