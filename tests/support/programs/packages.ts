@@ -101,6 +101,12 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     release: "trixie",
     conda: "prometheus",
   },
+  nginx: {
+    need: "nginx",
+    programs: { nginx: "usr/sbin/nginx" },
+    apt: ["nginx"],
+    conda: "nginx",
+  },
   // The whole browser builds a window with its toolbars for each test, even without a screen.
   "chromium-headless-shell": {
     need: "browser",

@@ -148,6 +148,8 @@ export async function call<T>(
     error?: string;
     code?: string;
   };
+  // The token would go on replacing the browser's password for that other login.
+  if (response.status === 401 && code !== "unauthorized") sessionStorage.removeItem(TOKEN);
   throw new ApiError(response.status, code, error, token !== null, Object(reply));
 }
 

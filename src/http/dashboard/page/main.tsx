@@ -48,7 +48,7 @@ function App(): JSX.Element | null {
   );
 
   const problem = access.error ?? error;
-  if (problem?.status === 401) return <SignInPage wasRefused={problem.hadToken} />;
+  if (problem?.status === 401) return <SignInPage refusal={problem} />;
   // A slow partition still shows its name and the way back.
   if (board === undefined && problem === undefined && !(isKnown && MAY_BE_PARTITION)) return null;
   const partitions = partitionsOf(error);

@@ -4,13 +4,17 @@
  * @module
  */
 import type { JSX } from "preact";
-import { setToken } from "../api.ts";
+import { type ApiError, setToken } from "../api.ts";
 import { Logo } from "../parts/icon.tsx";
 
 /** There is nothing else on this page. */
 const focus = (input: HTMLInputElement | null) => input?.focus();
 
-export function SignInPage({ wasRefused }: { readonly wasRefused: boolean }): JSX.Element {
+const OTHER_LOGIN =
+  "Another login, such as a proxy's, refused the request before Eddy saw the token. Basic auth and a token " +
+  "cannot be sent together, so exempt this path from that login, or pass authorize to jobs.dashboard.";
+
+export function SignInPage({ refusal }: { readonly refusal: ApiError }): JSX.Element {
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     const token = new FormData(event.currentTarget as HTMLFormElement).get("token");
@@ -37,9 +41,9 @@ export function SignInPage({ wasRefused }: { readonly wasRefused: boolean }): JS
             aria-describedby="hint"
           />
         </label>
-        {wasRefused && (
+        {refusal.hadToken && (
           <p class="error" role="alert">
-            This token is wrong.
+            {refusal.code === "unauthorized" ? "This token is wrong." : OTHER_LOGIN}
           </p>
         )}
         <button type="submit" class="primary">
