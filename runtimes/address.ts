@@ -22,6 +22,9 @@ export interface HttpServer {
 /** Returns the response to a request. */
 export type FetchHandler = (request: Request) => Response | Promise<Response>;
 
+/** The fields that the runtime's own server passes to `fetch` beside a request, such as the caller's address. */
+export const CONNECTIONS: WeakMap<Request, object> = /* @__PURE__ */ new WeakMap();
+
 /**
  * Parses `PORT`, `HOST:PORT` or `[IPv6]:PORT`. The default host is 127.0.0.1. Port 0 means any free port.
  *

@@ -5,6 +5,7 @@
  */
 import {
   type Address,
+  CONNECTIONS,
   cannotListen,
   type FetchHandler,
   type HttpServer,
@@ -66,6 +67,11 @@ function listen(address: Address, fetch: FetchHandler, idleSeconds: number): Htt
         // HTTP/1.0, which has no such header.
         if (request.url === HEALTH) return await fetch(new Request(`http://localhost${HEALTH}`, request));
         if (!URL.canParse(request.url)) return Response.json(NO_URL, { status: 400 });
+        // Routes get a copy of the request, which Bun does not know.
+        CONNECTIONS.set(request, {
+          requestIP: () => listening.requestIP(request),
+          timeout: (_: Request, seconds: number) => listening.timeout(request, seconds),
+        });
         // A drain sends nothing until its report. Its budget limits it, and it ends if the caller hangs up.
         if (!isDrain(new URL(request.url).pathname)) return await fetch(request);
         listening.timeout(request, 0);

@@ -5,6 +5,7 @@
  */
 import {
   type Address,
+  CONNECTIONS,
   cannotListen,
   type FetchHandler,
   type HttpServer,
@@ -45,6 +46,7 @@ function listen(address: Address, fetch: FetchHandler): HttpServer {
       (request, info) => {
         if (stopping) return stoppingResponse();
         inFlight.add(info.completed);
+        CONNECTIONS.set(request, { remoteAddr: info.remoteAddr, completed: info.completed });
         return fetch(request);
       },
     );

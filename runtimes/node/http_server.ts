@@ -8,6 +8,7 @@ import type { Server } from "node:http";
 import { type AddressInfo, Server as TcpServer } from "node:net";
 import {
   type Address,
+  CONNECTIONS,
   cannotListen,
   type FetchHandler,
   type HttpServer,
@@ -28,7 +29,11 @@ export async function serveHttp(address: Address, fetch: FetchHandler): Promise<
   try {
     const { createAdaptorServer } = await import("@hono/node-server");
     assertImported("@hono/node-server", createAdaptorServer);
-    const unlessStopped: FetchHandler = (...args) => (server.listening ? fetch(...args) : stoppingResponse());
+    const unlessStopped = (request: Request, connection: object): ReturnType<FetchHandler> => {
+      CONNECTIONS.set(request, connection);
+      // Hono apps that are served directly get it as their `env`.
+      return server.listening ? Reflect.apply(fetch, undefined, [request, connection]) : stoppingResponse();
+    };
     server = createAdaptorServer({ fetch: unlessStopped, overrideGlobalObjects: false }) as Server;
   } catch (error) {
     return refuseMissingPackage("@hono/node-server", error, "node");

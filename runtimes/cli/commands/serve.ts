@@ -5,21 +5,27 @@
  */
 import type { LogSink } from "../../../src/log.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
-import type { Address } from "../../address.ts";
+import { type Address, isLoopback } from "../../address.ts";
 import type { Jobs } from "../../app/app_jobs.ts";
 import { brokerSpec } from "../../app/options/options.ts";
 import { commandHooks } from "../../app/process/command_hooks.ts";
-import { describeBroker } from "../../brokers/spec.ts";
+import { DEFAULT_BROKER, describeBroker } from "../../brokers/spec.ts";
 import { InFlight } from "../../in_flight.ts";
 import { type Context, defineCommand, FAILED_HELP, HANDLER_OPTIONS, SIGNAL_EXITS } from "../command.ts";
 import { UsageError } from "../input/flags.ts";
 import { addressOf, logOf, PROCESS_FLAGS } from "../input/process_flags.ts";
 import { EventLog } from "../output/event_log.ts";
-import { type Entry, loadApp } from "../process/load_app.ts";
+import { loadApp } from "../process/load_app.ts";
+import { routesOf } from "../process/routes.ts";
 import { faultFields, logStrayFaults } from "../process/stray_faults.ts";
+import { waitForBroker } from "../process/wait_for_broker.ts";
 
 /** The same as wrangler's. */
 const DEFAULT_PORT = "8787";
+
+const DEFAULT_FILE =
+  "Jobs are kept in the default file eddy.sqlite, which a container loses at each deploy. " +
+  "Set EDDY_BROKER to a server's URL, or to sqlite:FILE on a disk that lasts";
 
 export default defineCommand({
   name: "serve",
@@ -27,6 +33,8 @@ export default defineCommand({
   summary: "Serve an app's routes and run its jobs",
   about: `FILE (default: ./worker.ts, .mts, .js or .mjs) has a default export with fetch(request, env, ctx), as a Cloudflare Worker does.
 It or one of its imports calls createJobs. EDDY_BROKER chooses the broker.
+
+--http 0.0.0.0 listens on all addresses, at the default port. With --wait, routes are served while the broker is away.
 
 After SIGTERM or SIGINT no new jobs or requests start. Running jobs, requests and the work of ctx.waitUntil
 may finish within the app's grace (default 10s).`,
@@ -44,20 +52,23 @@ may finish within the app's grace (default 10s).`,
     if (others.length > 0) throw new UsageError("Too many arguments: expected one FILE");
     const log = logOf(flags, context);
     if (flags.watch) return await (await import("../process/watch.ts")).runWatching(context, file, log);
-    await serve(file, addressOf(flags.http ?? defaultPort(context)), context, log);
+    await serve(file, chosenAddress(flags.http, context), flags.wait, context, log);
     return 0;
   },
 });
 
-function defaultPort(context: Context): string {
-  const port = context.env.PORT || DEFAULT_PORT;
-  if (/^\d+$/.test(port) && Number(port) <= 65_535) return port;
+function chosenAddress(flag = "127.0.0.1", { env }: Context): Address {
+  const isOnlyHost = /^(\d+(\.\d+){3}|\[.+\]|localhost)$/.test(flag);
+  if (!isOnlyHost) return addressOf(flag);
+  const port = env.PORT || DEFAULT_PORT;
+  if (/^\d+$/.test(port) && Number(port) <= 65_535) return addressOf(`${flag}:${port}`);
   throw new UsageError("Invalid PORT: expected a number up to 65535. To name a host, use --http HOST:PORT");
 }
 
 async function serve(
   named: string | undefined,
   address: Address,
+  waits: boolean,
   context: Context,
   log: LogSink,
 ): Promise<void> {
@@ -71,23 +82,28 @@ async function serve(
   commandHooks().server = { log, stopping: stopping.signal, waitUntil };
   const { file, entry, jobs } = await loadApp(named, context);
   const { queues, graceMs } = jobs.worker();
+  const broker = brokerOf(jobs, context);
   log("info", "Starting", {
     app: file,
-    broker: brokerOf(jobs, context),
+    broker,
     queues: queues.map(({ handler }) => handler.queue.name).join(","),
   });
   if (entry.scheduled !== undefined && entry.scheduled !== jobs.scheduled)
     log("warn", "No cron calls your own `scheduled` here. Use the option schedules of createJobs", {});
+  const isByDefault = broker === DEFAULT_BROKER && !jobs.brokerOption() && !context.env.EDDY_BROKER;
+  if (isByDefault && !isLoopback(address)) log("warn", DEFAULT_FILE, {});
 
   logStrayFaults(log);
   const events = new EventLog(context.platform, log);
   context.atSecondSignal(() => events.heldBehind());
   const signal = new Promise<string>((resolve) => context.platform.onStop(resolve));
-  const starting = Promise.withResolvers<RunningWorker>();
+  void signal.then(() => stopping.abort("the server is stopping"));
+  const routes = routesOf(entry, context, log, waitUntil);
+  const starting = Promise.withResolvers<RunningWorker | undefined>();
   // Listen first. If the address is taken, no job may lose an attempt.
   const server = await context.shell.serve(address, (request) => {
-    const response = starting.promise
-      .then(() => respond(entry, copyOf(request), context.env, { waitUntil, passThroughOnException() {} }))
+    const response = Promise.resolve(waits || starting.promise)
+      .then(() => routes(request))
       .catch((error) => {
         log("error", "A request has failed", faultFields(error));
         return new Response("Internal Server Error", { status: 500 });
@@ -96,9 +112,12 @@ async function serve(
     work.add(response);
     return response;
   });
-  starting.resolve(jobs.start({ on: events.listener }));
+  const start = () => jobs.start({ on: events.listener });
+  if (waits) log("info", "Serving HTTP", { url: server.url });
+  starting.resolve(waits ? waitForBroker(start, context.platform, log, stopping.signal) : start());
   try {
     const worker = await starting.promise;
+    if (worker === undefined) return;
     log("info", "Ready", { url: server.url });
     await Promise.race([worker.done, signal.then((reason) => work.add(worker.stop(reason)))]);
   } finally {
@@ -116,19 +135,4 @@ function brokerOf(jobs: Jobs, { env }: Context): string | undefined {
   const broker = jobs.brokerOption();
   if (typeof broker === "function" || jobs.partitionsOption() !== undefined) return undefined;
   return describeBroker(brokerSpec(broker, env));
-}
-
-/**
- * Returns a standard `Request`, as on Workers. Bun and Deno drop the original's headers after the response.
- * On Node, the original only imitates a `Request`.
- */
-function copyOf({ url, method, headers, body, signal }: Request): Request {
-  const content = method === "GET" || method === "HEAD" ? null : body;
-  return new Request(url, { method, headers, body: content, signal, duplex: "half" } as RequestInit);
-}
-
-async function respond(entry: Entry, ...args: Parameters<Entry["fetch"]>): Promise<Response> {
-  const response = await entry.fetch(...args);
-  if (typeof response?.status !== "number") throw new TypeError("fetch returned no Response");
-  return response;
 }

@@ -101,6 +101,31 @@ describe.each(Object.entries(DENOS))("Deno %s", (_, deno) => {
     },
   );
 
+  test("a worker says that it cannot see EDDY_TOKEN", async () => {
+    const flags = "--allow-env=EDDY_BROKER,EDDY_HTTP_TOKEN --allow-read=. --allow-net=127.0.0.1";
+    await using worker = start(`${flags} ${EDDY} worker --http 0`, {
+      EDDY_BROKER: "memory:",
+      EDDY_TOKEN: "secret",
+    });
+    await worker.outputs(/Serving HTTP/);
+    expect(worker.out).toContain("served without a token. Deno does not permit reading EDDY_TOKEN");
+    worker.signal("SIGTERM");
+    await worker.ended();
+  });
+
+  test("`serve` needs only its address and PORT in addition", async () => {
+    await Bun.write(
+      project.file("index.ts"),
+      'import "./worker.ts"; export default { fetch: (_, env) => new Response(env.remoteAddr.hostname) };',
+    );
+    const line = `${ENV},PORT --allow-read=. --allow-net=127.0.0.1 ${EDDY} serve index.ts`;
+    await using server = start(line, { EDDY_BROKER: "memory:", PORT: "0" });
+    const [, url] = await server.outputs(/Ready url=(\S+)\n/);
+    expect(await (await fetch(url)).text()).toBe("127.0.0.1");
+    server.signal("SIGTERM");
+    await server.ended();
+  });
+
   test("Upstash's variables work once they are permitted", async () => {
     const { url, token } = redis.gateway;
     const env = { UPSTASH_REDIS_REST_URL: url, UPSTASH_REDIS_REST_TOKEN: token };

@@ -260,9 +260,21 @@ test("only --http names a host, and it overrides PORT", async () => {
   expect((await app.serve("--http localhost:0", env)).url).toStartWith("http://localhost:");
 });
 
-test("a broker that cannot be opened ends the command", async () => {
+test.each([
+  ["--http 0.0.0.0", {}, 1],
+  ["--http 0.0.0.0", { EDDY_BROKER: "sqlite:eddy.sqlite" }, 0],
+  ["--http 127.0.0.1", {}, 0],
+])("with %s and %j, the default file gets %d warnings", async (flags, env, count) => {
   await using app = await project();
-  const ended = await app.start("serve index.ts", { EDDY_BROKER: "sqlite:index.ts" }).ended();
+  const { server, url, port } = await app.serve(flags, env);
+  expect(url).toBe(`http://${flags.split(" ")[1]}:${port}`);
+  expect(port).not.toBe(8787);
+  expect(server.out.split("which a container loses").length - 1).toBe(count);
+});
+
+test.each(["", " --wait"])("a broker that cannot be opened ends `serve%s`", async (flag) => {
+  await using app = await project();
+  const ended = await app.start(`serve index.ts${flag}`, { EDDY_BROKER: "sqlite:index.ts" }).ended();
   expect(ended).toEqual({
     code: 1,
     out: expect.not.stringContaining("Ready"),
