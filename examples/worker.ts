@@ -1,5 +1,6 @@
 import { createJobs, queue } from "eddy/app";
 import { Hono } from "hono";
+import { bodyLimit } from "hono/body-limit";
 import * as v from "valibot";
 
 const Email = v.object({ to: v.pipe(v.string(), v.email()), subject: v.string() });
@@ -13,7 +14,7 @@ export const jobs = createJobs({ queues: [emails] }); // EDDY_BROKER chooses the
 const dashboard = jobs.dashboard(); // It asks for EDDY_TOKEN.
 
 const app = new Hono();
-app.post("/emails", async (c) => {
+app.post("/emails", bodyLimit({ maxSize: 100_000 }), async (c) => {
   const email = v.safeParse(Email, await c.req.json().catch(() => null));
   if (!email.success) return c.json({ error: v.summarize(email.issues) }, 400);
   return c.json(await jobs.enqueue(emails, email.output), 202);
