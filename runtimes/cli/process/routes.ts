@@ -4,7 +4,7 @@
  * @module
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { brotliDecompressSync, constants } from "node:zlib";
+import process from "node:process";
 import type { LogSink } from "../../../src/log.ts";
 import { CONNECTIONS } from "../../address.ts";
 import type { Context } from "../command.ts";
@@ -22,7 +22,11 @@ export function routesOf(
 ): (request: Request) => Promise<Response> {
   const connection = new AsyncLocalStorage<object | undefined>();
   // All requests get the same object, because apps use it as the key of their caches.
-  const env = envWith(context.env, () => connection.getStore());
+  const env: Context["env"] = new Proxy(context.env, {
+    get: (variables, name) => Reflect.get(connection.getStore() ?? {}, name) ?? Reflect.get(variables, name),
+    // Node's `process.env` refuses a write that has its proxy as the receiver.
+    set: (variables, name, value, to) => Reflect.set(variables, name, value, to === env ? variables : to),
+  });
   let hasWarned = false;
   return async (request) => {
     const isWebSocket = request.headers.has("sec-websocket-key");
@@ -37,23 +41,11 @@ export function routesOf(
       entry.fetch(given, env, { waitUntil, passThroughOnException() {} }),
     );
     if (typeof response?.status !== "number") throw new TypeError("fetch returned no Response");
-    return await withTrueEncoding(response);
+    if (!(await hasStaleEncoding(response))) return response;
+    const corrected = new Response(response.body, response);
+    for (const name of ["content-encoding", "content-length"]) corrected.headers.delete(name);
+    return corrected;
   };
-}
-
-/** Returns the variables, with further fields that are not listed. */
-function envWith(variables: Context["env"], fields: () => object | undefined): Context["env"] {
-  // If the variables were the target, Deno would ask for the permission to read each field's name.
-  return new Proxy(
-    {},
-    {
-      get: (_, name) => Reflect.get(fields() ?? {}, name) ?? Reflect.get(variables, name),
-      set: (_, name, value) => Reflect.set(variables, name, value),
-      has: (_, name) => name in variables,
-      ownKeys: () => Reflect.ownKeys(variables),
-      getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(variables, name),
-    },
-  );
 }
 
 /**
@@ -65,34 +57,23 @@ function copyOf({ url, method, headers, body, signal }: Request): Request {
   return new Request(url, { method, headers, body: content, signal, duplex: "half" } as RequestInit);
 }
 
-/** By `Content-Encoding`: true if a compressed body can begin with these bytes. */
-const CAN_BEGIN: ReadonlyMap<string | null, (bytes: Uint8Array) => boolean> = new Map([
-  ["gzip", ([first]) => first === 0x1f],
-  ["zstd", ([first, second = 0xb5]) => first === 0x28 && second === 0xb5],
-  ["br", canBeginBrotli],
-]);
-
-/** Brotli has no signature, so this decompresses the first bytes. */
-function canBeginBrotli(bytes: Uint8Array): boolean {
-  try {
-    const options = { finishFlush: constants.BROTLI_OPERATION_FLUSH, maxOutputLength: 1_024 };
-    brotliDecompressSync(bytes.subarray(0, 256), options);
-    return true;
-  } catch (error) {
-    // Only valid input can exceed the length.
-    return error instanceof RangeError;
-  }
+/**
+ * True for a reply of `fetch` whose body was decompressed, while its headers still describe the compressed
+ * one. The servers of Deno, and of Bun from 1.5 on, correct such a reply themselves.
+ */
+async function hasStaleEncoding(response: Response): Promise<boolean> {
+  const coding = response.url && response.headers.get("content-encoding");
+  if (!coding || "Deno" in globalThis) return false;
+  if (!("Bun" in globalThis))
+    return /^(gzip|deflate|br)$/.test(coding) || (coding === "zstd" && isAtLeast("undici", "7.11"));
+  if (coding !== "gzip" || isAtLeast("bun", "1.5")) return false;
+  // With Bun's option `decompress: false`, the body still begins with gzip's signature.
+  const reader = response.clone().body?.getReader();
+  const start = await reader?.read();
+  reader?.cancel().catch(() => {});
+  return start?.value?.[0] !== 0x1f;
 }
 
-/** Corrects a forwarded reply. `fetch` decompresses its body, but keeps the headers of the compressed one. */
-async function withTrueEncoding(response: Response): Promise<Response> {
-  const canBegin = CAN_BEGIN.get(response.headers.get("content-encoding"));
-  if (canBegin === undefined) return response;
-  const reader = response.clone().body?.getReader();
-  const start: unknown = (await reader?.read())?.value;
-  reader?.cancel().catch(() => {});
-  if (!(start instanceof Uint8Array) || start.length === 0 || canBegin(start)) return response;
-  const corrected = new Response(response.body, response);
-  for (const name of ["content-encoding", "content-length"]) corrected.headers.delete(name);
-  return corrected;
+function isAtLeast(part: string, version: string): boolean {
+  return String(process.versions[part]).localeCompare(version, "en", { numeric: true }) >= 0;
 }

@@ -113,12 +113,12 @@ describe.each(Object.entries(DENOS))("Deno %s", (_, deno) => {
     await worker.ended();
   });
 
-  test("`serve` needs only its address and PORT in addition", async () => {
+  test("`serve` gives a route its caller's address", async () => {
     await Bun.write(
       project.file("index.ts"),
       'import "./worker.ts"; export default { fetch: (_, env) => new Response(env.remoteAddr.hostname) };',
     );
-    const line = `${ENV},PORT --allow-read=. --allow-net=127.0.0.1 ${EDDY} serve index.ts`;
+    const line = `${ENV},PORT,remoteAddr --allow-read=. --allow-net=127.0.0.1 ${EDDY} serve index.ts`;
     await using server = start(line, { EDDY_BROKER: "memory:", PORT: "0" });
     const [, url] = await server.outputs(/Ready url=(\S+)\n/);
     expect(await (await fetch(url)).text()).toBe("127.0.0.1");

@@ -1,9 +1,12 @@
+// needs: registry
 /** One table of routes answers at least as well under `eddy serve` as under the runtime's own server. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { get } from "node:http";
 import { buffer } from "node:stream/consumers";
 import * as zlib from "node:zlib";
 import { ROOT } from "../../hosts/inside/process.ts";
+import { sh } from "../../package/installs/oldest.ts";
+import { sized } from "../../support/sized.ts";
 import { RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
 
 setDefaultTimeout(120_000);
@@ -12,13 +15,16 @@ const TEXT = JSON.stringify(Array.from({ length: 2_000 }, (_, id) => ({ id, name
 const CODINGS = {
   gzip: [zlib.gzipSync, zlib.gunzipSync],
   br: [zlib.brotliCompressSync, zlib.brotliDecompressSync],
+  deflate: [zlib.deflateSync, zlib.inflateSync],
   zstd: [zlib.zstdCompressSync, zlib.zstdDecompressSync],
 };
 const service = Bun.serve({
   hostname: "127.0.0.1",
   port: 0,
-  fetch({ url }) {
-    const coding = new URL(url).pathname.slice(1);
+  fetch({ url, headers }) {
+    const { pathname, search } = new URL(url);
+    const coding = pathname.slice(1);
+    if (search && headers.get("accept-encoding") === "identity") return new Response(TEXT);
     return new Response(CODINGS[coding][0](TEXT), { headers: { "content-encoding": coding } });
   },
 });
@@ -32,7 +38,7 @@ const ADAPTERS = {
     const upgradeWebSocket = () => (c) => c.text("No WebSocket", 426);`,
 };
 const APP = `
-import { brotliCompressSync } from "node:zlib";
+import { brotliCompressSync, deflateRawSync } from "node:zlib";
 import { Hono } from ${from("hono")};
 import { compress } from ${from("hono/compress")};
 import { cors } from ${from("hono/cors")};
@@ -52,12 +58,15 @@ app.post("/upload", async (c) => c.text(String((await c.req.formData()).get("fil
 app.post("/echo", (c) => new Response(c.req.raw.body));
 app.get("/cookies", (c) => new Response(c.req.header("cookie"), { headers: [["set-cookie", "a=1"], ["set-cookie", "b=2"]] }));
 app.get("/forward/:coding", (c) => forward(c));
-app.get("/cors/:coding", cors(), (c) => forward(c));
+app.get("/cors", cors(), () => fetch("${service.url}br?negotiates", { headers: { "accept-encoding": "identity" } }));
+app.get("/range", () => new Response("middle", { status: 206, headers: { "content-encoding": "gzip" } }));
 app.get("/untouched/:coding", (c) => forward(c, { decompress: false, headers: { "accept-encoding": "identity" } }));
 app.get("/compress", compress(), (c) => c.json(JSON.parse(TEXT)));
 app.get("/packed", () => new Response(brotliCompressSync(TEXT), { headers: { "content-encoding": "br" } }));
+app.get("/raw", () => new Response(deflateRawSync(TEXT), { headers: { "content-encoding": "deflate" } }));
 app.get("/address", async (c) => (await new Promise((resolve) => setTimeout(resolve, 5)), c.json(getConnInfo(c).remote)));
-app.get("/env", (c) => c.json([envs.add(c.env).size, c.env.GREETING, JSON.parse(JSON.stringify(c.env)).GREETING]));
+app.get("/env", (c) => (c.env.GREETING += "!", delete c.env.GONE, c.text("ok")));
+app.get("/env/seen", (c) => c.json([envs.add(c.env).size, "GONE" in c.env, c.env.GREETING, JSON.parse(JSON.stringify(c.env)).GREETING]));
 app.get("/abort", (c) => new Promise((resolve) => {
   c.req.raw.signal.addEventListener("abort", () => (console.log("Aborted"), resolve(c.text("late"))));
   console.log("Waiting");
@@ -83,7 +92,7 @@ async function decoded(url) {
 }
 
 const text = async (url, init) => await (await fetch(url, init)).text();
-const forwarded = ["forward", "cors", "untouched"].flatMap((route) =>
+const forwarded = ["forward", "untouched"].flatMap((route) =>
   Object.keys(CODINGS).map((coding) => [
     `${route} with ${coding}`,
     (url) =>
@@ -126,7 +135,14 @@ const ROUTES = [
     ["c=3", "a=1", "b=2"],
   ],
   ...forwarded,
+  ["a forwarded reply that a middleware copies", async (url) => (await decoded(`${url}/cors`)).isWhole, true],
+  [
+    "a range of a compressed file",
+    async (url) => (await fetch(`${url}/range`, { decompress: false })).headers.get("content-encoding"),
+    "gzip",
+  ],
   ["a compressed stream", (url) => decoded(`${url}/compress`), { coding: "gzip", isWhole: true }],
+  ["a file in raw deflate", async (url) => (await text(`${url}/raw`)) === TEXT, true],
   ["a compressed file", (url) => decoded(`${url}/packed`), { coding: "br", isWhole: true }],
   [
     "the addresses of several callers",
@@ -163,7 +179,8 @@ function echoed(url) {
   }).finally(() => socket.close());
 }
 
-describe.each(RUNTIMES)("%s", (runtime) => {
+describe.each([...RUNTIMES, ...sized([], ["bun 1.3.0"])])("%s", (title) => {
+  const [runtime, version] = title.split(" ");
   const stack = new AsyncDisposableStack();
   let served;
   let own;
@@ -172,27 +189,40 @@ describe.each(RUNTIMES)("%s", (runtime) => {
       "app.ts": ADAPTERS[runtime] + APP,
       "own.ts": `import app from "./app.ts"; ${OWN[runtime]}`,
     };
-    const folder = stack.use(await scratch({ ...files, "package.json": '{ "type": "module" }' }));
+    const folder = stack.use(
+      await scratch({ ...files, "package.json": '{ "type": "module", "allowScripts": { "bun": true } }' }),
+    );
+    const program = [...START[runtime]];
+    if (version) {
+      await sh(`npm install ${runtime}@${version}`, folder.path);
+      program[0] = folder.file(`node_modules/.bin/${runtime}`);
+    }
     const start = async (command) => {
-      const server = stack.use(new RunningCommand(command, { cwd: folder.path, env: { GREETING: "Hello", TZ: "UTC", NO_PROXY: "127.0.0.1" } }));
+      const server = stack.use(
+        new RunningCommand(command, {
+          cwd: folder.path,
+          env: { GREETING: "Hello", GONE: "soon", TZ: "UTC", NO_PROXY: "127.0.0.1" },
+        }),
+      );
       return [(await server.outputs(/Ready url=(\S+)\n/))[1], server];
     };
-    served = await start([...START[runtime], "serve", "app.ts", "--http", "0"]);
-    own = await start([...START[runtime].slice(0, -1), "own.ts"]);
+    served = await start([...program, "serve", "app.ts", "--http", "0"]);
+    own = await start([...program.slice(0, -1), "own.ts"]);
   });
   afterAll(() => stack.disposeAsync());
 
   test.each(ROUTES)("%s", async (name, call, right) => {
     const [result, ofOwn] = [await call(...served), await call(...own)];
-    // Deno's decompressor takes any bytes for the start of Brotli, so `serve` cannot correct this reply.
-    expect(result).toEqual(runtime === "deno" && name === "cors with br" ? ofOwn : right);
+    // On Bun 1.3.0, only gzip can be corrected, and there is no CompressionStream.
+    const isLacking = version && / with (?!gzip)|a compressed stream/.test(name);
+    expect(result).toEqual(isLacking ? ofOwn : right);
     // The runtimes' own servers break some forwarded replies.
-    if (!forwarded.some(([one]) => one === name)) expect(ofOwn).toEqual(right);
+    if (!isLacking && !forwarded.some(([one]) => one === name)) expect(ofOwn).toEqual(right);
   });
 
   test("all requests get the same env, which lists only variables", async () => {
-    await text(`${served[0]}/env`);
-    expect(JSON.parse(await text(`${served[0]}/env`))).toEqual([1, "Hello", "Hello"]);
+    for (const path of ["env/seen", "env"]) await text(`${served[0]}/${path}`);
+    expect(JSON.parse(await text(`${served[0]}/env/seen`))).toEqual([1, false, "Hello!", "Hello!"]);
   });
 
   test("a WebSocket works as under the runtime's server, or one message names the cure", async () => {
