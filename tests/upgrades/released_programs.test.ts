@@ -33,6 +33,7 @@ const RELEASES = [
   "23faddf0",
   "99d39dbd",
   "8ee1cb49",
+  "32f92b50",
 ];
 
 describe.each(RELEASES)("%s", (commit) => {

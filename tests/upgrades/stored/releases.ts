@@ -32,6 +32,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   "23faddf0": { sqlite: 85, objects: 84, redis: 85, nats: 78, postgres: 85, rabbitmq: 8 },
   "99d39dbd": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
   "8ee1cb49": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
+  "32f92b50": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
 };
 
 /** True if the release also stores the cases of `workflow_cases.ts`. */
@@ -51,13 +52,14 @@ export function releasesOf(store: Store): [commit: string, cases: number][] {
 
 /**
  * The releases that changed what a broker stores. Journals, inboxes, lists and chats changed from 87c04888
- * on, and are the same on every broker. RabbitMQ has all of its cases from 23faddf0 on.
+ * on, and are the same on every broker. RabbitMQ has all of its cases from 23faddf0 on. The last release
+ * stands for those from 8ee1cb49 on, whose own forms have the files `forms_*.test.ts`.
  */
 const STORED_FORMS: Readonly<Record<Store, readonly string[]>> = {
-  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "8ee1cb49"],
+  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "32f92b50"],
   objects: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0"],
-  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0", "99d39dbd", "8ee1cb49"],
-  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "8ee1cb49"],
+  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0", "99d39dbd", "32f92b50"],
+  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "32f92b50"],
   postgres: ["e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0"],
   rabbitmq: ["e183adf3", "23faddf0"],
 };
