@@ -46,7 +46,7 @@ test("JSR gets the same package, without the modules for Bun, which Deno cannot 
 test("the package passes the checks of JSR, under a scoped name", async () => {
   await using copy = await scratch();
   await copyCheckout(copy.path);
-  await Bun.write(copy.file("deno.json"), JSON.stringify({ ...jsr, name: "@scope/eddy", workspace: [] }));
+  await Bun.write(copy.file("deno.json"), JSON.stringify({ ...jsr, name: "@scope/eddy" }));
   // `deno task check` checks the types.
   const child = Bun.spawn([DENO, "publish", "--dry-run", "--allow-dirty", "--no-check"], {
     cwd: copy.path,
