@@ -43,6 +43,8 @@ export async function vendorInto(project: string): Promise<string> {
   await copyPackage(copy, isForDeno);
   // Many projects ignore every folder of this name.
   await writeFile(join(copy, ".gitignore"), "!dist\n");
+  // Deno's tools skip the copy. An `exclude` in the project's own file would also keep it from `deno deploy`.
+  await writeFile(join(copy, "deno.json"), '{ "exclude": ["."] }\n');
   // Outside `node_modules`, Deno takes the imports of declarations literally.
   for (const name of await readdir(copy, { recursive: true })) {
     if (!name.endsWith(".d.ts")) continue;

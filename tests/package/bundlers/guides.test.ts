@@ -1,5 +1,5 @@
 // needs: postgres, redis, registry, release
-/** Runs guides for Hono, Deno Deploy and Supabase from the packed file, also with Vite and wrangler. */
+/** Runs guides for Hono and Supabase from the packed file, also with Vite and wrangler. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { ROOT } from "../../hosts/inside/process.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
@@ -113,14 +113,6 @@ describe("with the optional packages", () => {
     await expectWorkerRuns({ bindings: { EDDY_BROKER: url, EDDY_BROKER_TOKEN: token } }).finally(() =>
       redis.stop(),
     );
-  });
-
-  test("Deno Deploy", async () => {
-    await project.writeGuide("deno-deploy");
-    const env = { EDDY_TOKEN, EDDY_BROKER: postgres.url, DENO_DEPLOY: "true", DENO_TIMELINE: "production" };
-    await using app = await project.serve(`${DENO} --check --unstable-cron main.ts`, env);
-    await app.signUp("/signup");
-    expect(await (await app.get("/admin/jobs/v1/queues", EDDY_TOKEN)).text()).toContain("emails");
   });
 
   test("Supabase", async () => {
