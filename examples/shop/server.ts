@@ -15,5 +15,4 @@ serve(
   },
   ({ port }) => console.log(`The shop is at http://127.0.0.1:${port}`),
 );
-for (const signal of ["SIGINT", "SIGTERM"])
-  process.once(signal, () => jobs.close().then(() => process.exit()));
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => jobs.close().then(() => process.exit()));

@@ -111,6 +111,7 @@ const FRAMEWORKS = {
 
 const page = pageAt(FRAMEWORKS_PAGE);
 const SECRETS = { EDDY_TOKEN: "token", CRON_SECRET: "secret" };
+const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 const QUEUES = "/admin/jobs/v1/queues";
 
 /** Returns the page's shared file. It reports its worker's end, has a slow job, and can leave out the worker. */
@@ -118,7 +119,7 @@ function observedJobs(): string {
   const changes = {
     "(job) => {": `async (job) => {
       if (job.body.to === "slow@example.com") {
-        const stopping = new Promise((resolve) => process.once("SIGTERM", resolve));
+        const stopping = new Promise((resolve) => process.once("SIGTERM", resolve).once("SIGINT", resolve));
         console.log("Began the slow job");
         await stopping;
         await new Promise((resolve) => setTimeout(resolve, 500));
@@ -189,9 +190,12 @@ describe.each(Object.entries(FRAMEWORKS))(
       expect(readdirSync(project.folder)).not.toContain("eddy.sqlite");
     });
 
-    test("a server runs jobs, refuses invalid bodies, and finishes its job at a shutdown", expectServerWorks);
+    test.each([...SIGNALS])(
+      "a server runs jobs, refuses invalid bodies, and finishes its job at %s",
+      expectServerWorks,
+    );
 
-    async function expectServerWorks() {
+    async function expectServerWorks(signal) {
       await using app = await project.serve(`exec ${start}`, SECRETS);
       await enqueue(app, "worker@example.com");
       await app.prints("Welcome, worker@example.com!");
@@ -202,7 +206,7 @@ describe.each(Object.entries(FRAMEWORKS))(
 
       await enqueue(app, "slow@example.com");
       await app.prints("Began the slow job");
-      await app.terminate();
+      await app.terminate(signal);
       expect(app.output()).toMatch(/Welcome, slow@example.com!.+Stopped the worker/s);
       const stats = await project.run("eddy stats emails --any-queue --json");
       expect(stats).toMatch(/"ready":0,.*"held":0,/);
@@ -259,19 +263,27 @@ describe.each(Object.entries(FRAMEWORKS))(
     });
 
     if (["Hono", "Express", "NestJS"].includes(name)) {
-      test("with open connections, a shutdown stops the worker first, and then ends the process", async () => {
-        await project.write({ [shared]: observedJobs() });
-        await project.run(build);
-        await using app = await project.serve(`exec ${start}`, SECRETS);
-        const stream = await app.get("/admin/jobs/v1/events", "token");
-        expect(stream.status).toBe(200);
-        const socket = await beginRequest(app);
-        let hasEnded = false;
-        void app.terminate().then(() => (hasEnded = true));
-        await app.prints("Stopped the worker");
-        expect(socket.destroyed).toBe(false);
-        await until("the process has ended", () => hasEnded);
-      });
+      test.each([...SIGNALS])(
+        "with open connections, %s stops the worker first, and further signals cut nothing",
+        async (signal) => {
+          await project.write({ [shared]: observedJobs() });
+          await project.run(build);
+          await using app = await project.serve(`exec ${start}`, SECRETS);
+          const stream = await app.get("/admin/jobs/v1/events", "token");
+          expect(stream.status).toBe(200);
+          const socket = await beginRequest(app);
+          let hasEnded = false;
+          void app.terminate(signal).then(() => (hasEnded = true));
+          await app.prints("Stopped the worker");
+          for (const again of SIGNALS) app.signal(again);
+          // The server still answers the request that it has accepted.
+          socket.write("{}");
+          expect(String(await Promise.race([once(socket, "data"), once(socket, "close")]))).toContain(
+            "400 Bad Request",
+          );
+          await until("the process has ended", () => hasEnded);
+        },
+      );
     }
 
     if (name === "NestJS") {
@@ -280,7 +292,7 @@ describe.each(Object.entries(FRAMEWORKS))(
         await project.run(
           `rm eddy.sqlite*; npm pkg set type=commonjs; ${build}; grep -q 'require("eddy/app")' dist/jobs.js`,
         );
-        await expectServerWorks();
+        await expectServerWorks("SIGTERM");
       });
     }
   },

@@ -111,9 +111,10 @@ export class Project {
       prints,
       waitFor,
       output: () => output,
-      /** Sends SIGTERM, and waits until the server has ended by itself. */
-      async terminate() {
-        child.kill("SIGTERM");
+      signal: (name: NodeJS.Signals) => child.kill(name),
+      /** Sends a signal, and waits until the server has ended by itself. */
+      async terminate(signal: NodeJS.Signals = "SIGTERM") {
+        child.kill(signal);
         await Promise.all([child.exited, printed]);
       },
       get: (path: string, token = "") => fetch(url + path, { headers: { authorization: `Bearer ${token}` } }),

@@ -91,10 +91,10 @@ for (const runtime of RUNTIMES) {
   });
 
   describe(`the cron drain on ${runtime.name}`, () => {
-    test("is scheduled, and ends after a signal", async () => {
+    test.each(["SIGTERM", "SIGINT"])("is scheduled, and ends after %s", async (signal) => {
       await using cron = start(runtime.cron, fresh(), { DENO_SERVE_ADDRESS: "tcp:127.0.0.1:0" });
       await cron.outputs(runtime.registered);
-      cron.signal("SIGTERM");
+      cron.signal(signal);
       expect(await cron.exited()).toMatchObject({ code: 0, err: "" });
     });
   });

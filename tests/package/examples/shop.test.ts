@@ -21,7 +21,7 @@ afterAll(() => servers.disposeAsync());
 const postgres = servers.adopt(await startPostgres(), (one) => one.stop());
 await servers.adopt(postgres.client(1), (sql) => sql.end()).file(join(SHOP, "schema.sql"));
 
-async function started(command: string[], env: object) {
+async function started(command: string[], env: object, signal: NodeJS.Signals) {
   const cwd = servers.adopt(await mkdtemp(join(tmpdir(), "eddy-")), (path) => rm(path, { recursive: true }));
   const child = Bun.spawn(command, { cwd, env: { ...process.env, PORT: "0", ...env } });
   let out = "";
@@ -35,7 +35,7 @@ async function started(command: string[], env: object) {
   await until("the shop listens", () => /at http.*\n/.test(out) || child.exitCode !== null);
   const send: Send = (path, init) => fetch(/at (http.*)/.exec(out)![1] + path, init);
   const stop = async () => {
-    child.kill();
+    child.kill(signal);
     expect(await child.exited).toBe(0);
   };
   return { send, [Symbol.asyncDispose]: stop };
@@ -91,11 +91,8 @@ const PROCESSES: [string, string[], object][] = [
 // The shop with embedded stores runs on Bun too.
 test.each(sized(PROCESSES.slice(1), PROCESSES))("the shop on %s", async (_, runtime, env) => {
   using stripe = await startStripe();
-  await using shop = await started([...runtime, join(SHOP, "server.ts")], {
-    ...stripe.env,
-    DATABASE_URL: postgres.url,
-    ...env,
-  });
+  const variables = { ...stripe.env, DATABASE_URL: postgres.url, ...env };
+  await using shop = await started([...runtime, join(SHOP, "server.ts")], variables, "SIGINT");
   await shopAt(shop.send, stripe);
 });
 
@@ -124,7 +121,7 @@ test.each(["Durable Objects", "Redis and a cron"])(
 );
 
 test("one command starts the shop with embedded stores", async () => {
-  await using shop = await started([bin("bun"), join(SHOP, "local/main.ts")], {});
+  await using shop = await started([bin("bun"), join(SHOP, "local/main.ts")], {}, "SIGTERM");
   await shopAt(shop.send);
 });
 
