@@ -21,6 +21,11 @@ test("npm ci brings only the build's tools, the runtimes, the optional peers and
   );
 });
 
+test("deno install brings no more, because it would install each member of a workspace", () => {
+  expect(jsr).not.toHaveProperty("workspace");
+  expect(manifest).not.toHaveProperty("workspaces");
+});
+
 test.each(["tests", "examples/shop"])("no package of %s hides the copy that Eddy uses", async (folder) => {
   const shared = { ...manifest.dependencies, ...manifest.devDependencies };
   const names = (await lockedIn(folder)).map(([path]) => path.replace("node_modules/", ""));
