@@ -32,7 +32,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   "23faddf0": { sqlite: 85, objects: 84, redis: 85, nats: 78, postgres: 85, rabbitmq: 8 },
   "99d39dbd": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
   "8ee1cb49": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
-  "32f92b50": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
+  "32f92b50": { sqlite: 85, objects: 84, redis: 90, nats: 88, postgres: 85, rabbitmq: 8 },
 };
 
 /** True if the release also stores the cases of `workflow_cases.ts`. */
