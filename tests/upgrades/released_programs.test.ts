@@ -17,6 +17,7 @@ setDefaultTimeout(180_000);
 
 const ROOT = resolve(import.meta.dir, "../..");
 const TODAY = "src adapters runtimes tools templates dist package.json tsconfig.json".split(" ");
+const EDDY = "node_modules/.bin/eddy";
 const MAIL = '{"to":"ada@example.com","subject":"Hello"}';
 
 const folder = await scratch();
@@ -62,9 +63,10 @@ describe.each(RELEASES)("%s", (commit) => {
     running.signal("SIGTERM");
     expect(await running.exited()).toMatchObject({ code: 0 });
   }
+  const readmeText = () => readFileSync(join(checkout, "README.md"), "utf8");
   /** Returns the block of code in the release's README that contains a text. */
   function readme(text: string): string {
-    const blocks = readFileSync(join(checkout, "README.md"), "utf8").split(/^```.*\n/m);
+    const blocks = readmeText().split(/^```.*\n/m);
     const found = blocks.find((block, index) => index % 2 === 1 && block.includes(text));
     if (found === undefined) throw new Error(`No block of the README has "${text}"`);
     return found;
@@ -104,7 +106,9 @@ describe.each(RELEASES)("%s", (commit) => {
       await Bun.write(join(own, "worker.ts"), readme("export default defineWorker"));
       expect(await sh("bun brokers.ts; bun node_modules/.bin/eddy stats", {}, own)).toContain("emails");
     } else {
-      await sh(readme("init my-jobs"), {}, join(own, ".."));
+      // Since 32f92b50, the command is in a table, and runs in the clone. With only Node 20, it needs a template.
+      if (isSince("32f92b50")) await sh(`${/npm run init[^`]+/.exec(readmeText())} --template node`);
+      else await sh(readme("init my-jobs"), {}, join(own, ".."));
       expect(existsSync(join(own, "../my-jobs/worker.ts"))).toBe(true);
       if (isSince("87c04888")) {
         await sh(readme("npm pack"), {}, own);
@@ -113,7 +117,7 @@ describe.each(RELEASES)("%s", (commit) => {
         await Bun.write(join(own, "orders.ts"), isSince("8ee1cb49") ? "" : readme(".workflow("));
         // Since 23faddf0, the README's app is a worker file.
         const [script, output] = isSince("23faddf0")
-          ? [`npx eddy enqueue emails '${MAIL}'; npx eddy drain app.ts`, "E-mail sent"]
+          ? [`${EDDY} enqueue emails '${MAIL}'; ${EDDY} drain app.ts`, "E-mail sent"]
           : ["node app.ts", "Welcome, ada@example.com"];
         expect(await sh(`node orders.ts; ${script}`, {}, own)).toContain(output);
         return;
