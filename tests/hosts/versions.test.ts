@@ -62,6 +62,7 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
   async function printed(line: string, variables = {}) {
     const { code, out, err } = await run(line, variables);
     expect(code, err).toBe(0);
+    expect(err).not.toContain("Cannot empty");
     return JSON.parse(out);
   }
 

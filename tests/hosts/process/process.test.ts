@@ -3,9 +3,10 @@ import { expect, test } from "bun:test";
 import { type SpawnSyncReturns, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
+import { scratch } from "../../surfaces/cli/process.ts";
 import type { Seen } from "./tenants.ts";
 
 const RUNTIMES = ["bun", "deno run -A", "node"];
@@ -14,7 +15,9 @@ const CLEAN: Seen = { ended: 1_000, wrong: [] };
 function run(runtime: string, file: string, ...args: unknown[]): SpawnSyncReturns<string> {
   const [program, ...flags] = runtime.split(" ");
   const path = join(import.meta.dir, "../../../node_modules/.bin", program as string);
-  return spawnSync(path, [...flags, join(import.meta.dir, file), ...args.map(String)], { encoding: "utf8" });
+  return spawnSync(path, [...flags, resolve(import.meta.dir, file), ...args.map(String)], {
+    encoding: "utf8",
+  });
 }
 
 function printed({ stdout, stderr }: SpawnSyncReturns<string>): unknown {
@@ -32,6 +35,17 @@ for (const runtime of [...RUNTIMES, "node --no-async-context-frame"])
       expect(printed(run(runtime, "tenants_main.ts", mode))).toEqual(CLEAN);
     },
   );
+
+// Unlike a module, a bundle's part is evaluated in the context of its first import.
+test("no job sees another tenant: bun, bundled", async () => {
+  await using folder = await scratch();
+  await Bun.build({
+    entrypoints: [join(import.meta.dir, "tenants_main.ts")],
+    target: "bun",
+    outdir: folder.path,
+  });
+  expect(printed(run("bun", folder.file("tenants_main.js"), "drain"))).toEqual(CLEAN);
+});
 
 const IN_WORKERD = [
   ["drains", "nodejs_compat"],

@@ -25,6 +25,8 @@ setDefaultTimeout(600_000);
 
 const NEXT = "99.0.0";
 const MAIL = '{"to":"ada@example.com","subject":"Hello"}';
+/** The shim logs JSON, and the commands log text. */
+const WARNING = /"level":"warn"|\bWARN\b/;
 const SYSTEM = "sh bash env git rm cp mv chmod sed".split(" ");
 const RUNTIMES = {
   Bun: {
@@ -109,6 +111,7 @@ describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", 
       for (const page of ["/", "/health"]) expect((await fetch(url + page)).status).toBe(200);
       await server.outputs(logged);
       await stop(server);
+      expect(server.out).not.toMatch(WARNING);
     }
 
     beforeAll(async () => {
@@ -152,7 +155,9 @@ describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", 
 
     test("a new project takes packages, has types, passes its test and serves", async () => {
       const [first] = /cd \.\.\/my-jobs .+/.exec(await run(init, "eddy"));
-      expect(await run(first, "eddy")).toContain("Hello, Ada!");
+      const output = await run(first, "eddy");
+      expect(output).toContain("Hello, Ada!");
+      expect(output).not.toMatch(WARNING);
       await run(`${tools.add} && ${tools.run} check && ${tools.test}`, "my-jobs");
       await expectServed("my-jobs", "/greetings", "Grace", /Hello, Grace!/);
       const wrong =
