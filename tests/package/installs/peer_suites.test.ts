@@ -2,11 +2,11 @@
 // peers.test.ts is its short form.
 /** Runs Eddy's own tests of each library on its oldest allowed versions. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { cpSync, rmSync, symlinkSync } from "node:fs";
+import { symlinkSync } from "node:fs";
 import { ROOT } from "../../hosts/inside/process.ts";
-import { linkPackages } from "../../support/linked_packages.ts";
 import { isInSlice } from "../../support/sized.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
+import { checkoutWith } from "./checkout_with.ts";
 import { OLDEST, sh } from "./oldest.ts";
 
 setDefaultTimeout(900_000);
@@ -47,18 +47,9 @@ describe.each(OLDEST.map((libraries, index) => ({ libraries, index })))(
     let folder: Awaited<ReturnType<typeof scratch>>;
     afterAll(() => folder[Symbol.asyncDispose]());
 
-    // A copy of the checkout, with the old libraries in place of the usual ones.
     beforeAll(async () => {
       folder = await scratch();
-      await Bun.write(folder.file("package.json"), "{}");
-      await sh(`npm install ${libraries.join(" ")}`, folder.path);
-      const files = "git ls-files --cached --others --exclude-standard";
-      await sh(`${files} | tar c -T - dist src/http/dashboard/assets.ts | tar xC '${folder.path}'`, ROOT);
-      rmSync(folder.file("node_modules/.bin"), { recursive: true, force: true });
-      // Behind a link, the SDK would use the checkout's API.
-      const scope = "node_modules/@opentelemetry";
-      cpSync(`${ROOT}/tests/${scope}`, folder.file(scope), { recursive: true });
-      linkPackages(folder.path);
+      await checkoutWith(libraries, folder.path);
       // The gateway plays the server, and needs a current client of Redis.
       symlinkSync(`${ROOT}/node_modules`, folder.file("tools/gateway/node_modules"));
     });

@@ -17,7 +17,7 @@ const SLICED: Readonly<Record<string, readonly string[]>> = {
   "tests/package/installs/peer_suites.test.ts": ["peers-1", "peers-2"],
 };
 
-/** The folders of `tests` in each part. The first match counts, and the rest is in `core`. */
+/** The folders and files of `tests` in each part. The first match counts, and the rest is in `core`. */
 const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   ai: ["surfaces/ai"],
   scenarios: ["brokers/scenarios", "explore/simulation"],
@@ -31,6 +31,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   hosts: ["hosts"],
   chaos: ["explore", "package/bench"],
   upgrades: ["upgrades"],
+  newest: ["package/installs/newest.test.ts"],
   installs: ["package/bundlers", "package/installs"],
   package: ["package"],
 };
@@ -44,7 +45,7 @@ export function stepsOfPart(steps: readonly Step[], part: string): Step[] {
       const index = parts.indexOf(part);
       return index < 0 ? [] : [1, 2].map((n) => ({ ...step, slice: `${2 * index + n}/${2 * parts.length}` }));
     }
-    const hasStep = (folder: string): boolean => step.name.startsWith(`tests/${folder}/`);
+    const hasStep = (path: string): boolean => `${step.name}/`.startsWith(`tests/${path}/`);
     return part === (PARTS.find((one) => FOLDERS[one]?.some(hasStep)) ?? "core") ? [step] : [];
   });
 }

@@ -10,6 +10,8 @@ const SLOWEST_SHOWN = 10;
 const LINES_SHOWN = 300;
 const ERRORS_SHOWN = 3;
 const ERROR_LINE = /^(error|\w*Error): .{0,300}/gm;
+/** A test that installs unpinned packages names them like this. */
+const VERSION_LINE = /^Using \S+ v?\d\S*$/gm;
 /** Passed tests and the logs of workers, which would hide the failures. */
 const NOISE = /^(\(pass\)|\{"level":)/;
 
@@ -20,6 +22,7 @@ function timed({ name, seconds, cpuSeconds }: Result): string {
 export function printResult(result: Result): void {
   const isGood = result.failures.length === 0;
   console.log(`${isGood ? "ok  " : "FAIL"} ${timed(result)}`);
+  for (const line of result.output.match(VERSION_LINE) ?? []) console.log(`   ${line}`);
   if (isGood) return;
   const lines = result.output.split("\n").filter((line) => !NOISE.test(line));
   for (const line of lines.slice(-LINES_SHOWN)) console.log(`   | ${line}`);

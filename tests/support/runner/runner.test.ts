@@ -53,6 +53,16 @@ test("a part of a release runs alone, and is recorded only if it ran whole", asy
   expect((await runWith(files, "--release", "--part", "caos")).err).toContain('Invalid --part "caos"');
 });
 
+test("the part newest is one file, and shows the versions that it has used", async () => {
+  const files = {
+    "package/installs/newest": `console.log("Using bun 9.0.0"); ${PASSES}`,
+    "package/installs/other": PASSES,
+  };
+  const { out } = await runWith(files, "--release", "--part", "newest");
+  expect(out).toMatch(/newest\.test\.ts\n +Using bun 9\.0\.0\n/);
+  expect(out).toEndWith("\n1 passed, 0 failed\n");
+});
+
 test("the slices of a long file run each case once", async () => {
   const text = `import { isInSlice } from "${join(import.meta.dir, "../sized.ts")}";
     test.each([...Array(19).keys()].filter(isInSlice))("case %d;", (n) => expect(n).toBe(-1));`;
