@@ -28,6 +28,22 @@ test.each([
   expect(JSON.parse(err)).toMatchObject({ level: "warn", message: expect.stringContaining("at start-up") });
 });
 
+test("if Bun passes a context to timeouts and to new modules, Eddy warns once", async () => {
+  await using folder = await scratch({
+    "main.js": `
+      import { AsyncResource } from "node:async_hooks";
+      import { emptyContext } from ${pathOf("runtimes/platform/shared/empty_context.ts")};
+      AbortSignal.timeout = () => ({ addEventListener: (_, listener) => setTimeout(listener) });
+      const load = async () => (console.log("Imported"), { default: new AsyncResource("module") });
+      globalThis.Function = new Proxy(Function, { construct: () => load, apply: () => load });
+      await emptyContext();
+      await emptyContext();`,
+  });
+  const { out, err } = await new RunningCommand([process.execPath, "main.js"], { cwd: folder.path }).ended();
+  expect(out).toBe("Imported\n");
+  expect(JSON.parse(err)).toMatchObject({ level: "warn", message: expect.stringContaining("at start-up") });
+});
+
 test("if dispatchEvent cannot be wrapped, a helper's rejection still stays in its run", async () => {
   const change = `Object.defineProperty(globalThis, "dispatchEvent", { value: dispatchEvent, writable: false })`;
   const { code, out, err } = await afterChange(change, "tests/hosts/process/rejections_main.ts", "drain", "");

@@ -46,16 +46,15 @@ afterAll(() => project.remove());
 
 describe.each(Object.entries(BUNS))("the %s Bun", (_, bun) => {
   test.each([
-    [`${bun} build main.js --target=bun --outdir=dist`, `${bun} dist/main.js`],
-    [
-      `${bun} build main.js --target=bun --minify --keep-names --bytecode --outdir=dist`,
-      `${bun} dist/main.js`,
-    ],
-    [`${bun} build main.js --compile --outfile=dist/main`, "dist/main"],
-    ["esbuild main.js --bundle --platform=node --format=esm --outdir=dist", `${bun} dist/main.js`],
-    ["vite build --ssr main.js", `${bun} dist/main.js`],
-  ])("%s", async (build, start) => {
-    expect(await project.run(`rm -rf dist; ${build}`)).not.toMatch(/warn/i);
+    "$BUN build main.js --target=bun --outdir=dist",
+    // Bun 1.3.0 leaves `import.meta` in CommonJS, and then cannot load its own output.
+    "$BUN build main.js --target=bun --minify --bytecode --define import.meta.url=__filename --outdir=dist",
+    "$BUN build main.js --compile --outfile=dist/main",
+    "esbuild main.js --bundle --platform=node --format=esm --outdir=dist",
+    "vite build --ssr main.js",
+  ])("%s", async (build) => {
+    expect(await project.run(`rm -rf dist; ${build}`, { BUN: bun })).not.toMatch(/warn/i);
+    const start = build.includes("--compile") ? "dist/main" : `${bun} dist/main.js`;
     expect(await project.run(start)).toBe(`${JSON.stringify(SEEN)}\n`);
   });
 });
