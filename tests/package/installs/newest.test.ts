@@ -6,7 +6,8 @@ import { scratch } from "../../surfaces/cli/process.ts";
 import { checkoutWith } from "./checkout_with.ts";
 import { sh } from "./oldest.ts";
 
-setDefaultTimeout(900_000);
+/** One test is a whole file. */
+setDefaultTimeout(1_800_000);
 
 /** The tests start workerd through Miniflare, which is released together with wrangler. */
 const PACKAGES = ["bun", "deno", "wrangler", "miniflare", ...Object.keys(manifest.peerDependencies)];
