@@ -14,7 +14,7 @@ const CHANGELOG: Page = {
   blocks: [],
 };
 /** `console` is for commands that need an account or a server of the reader's. */
-const LANGUAGES = ["ts", "js", "sh", "json", "toml", "text", "console", "conf", "redis", "sql"];
+const LANGUAGES = ["ts", "js", "sh", "json", "toml", "text", "console", "conf", "dockerfile", "redis", "sql"];
 
 test("code blocks are in known languages", () => {
   const unknown = pages.flatMap(({ path, blocks }) =>

@@ -60,6 +60,6 @@ test.each(["bun", "deno", "node"])("in the template %s, before its install", asy
   await using folder = await scratch(SCRIPT);
   await cp(`${ROOT}/templates/${template}`, folder.path, { recursive: true });
   const own = (await Bun.file(folder.file("README.md")).text()).match(/^(bun|deno|npm) .+/gm);
-  expect(own).toHaveLength(5);
+  expect(own).toHaveLength(6);
   expect(await asking("eddy", [...own, ...OF_MANUAL], folder)).toEqual([]);
 });
