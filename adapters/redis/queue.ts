@@ -42,7 +42,7 @@ import { changeGroup, listGroups } from "./admin/groups.ts";
 import { clearJobs, redriveJobs } from "./admin/manage.ts";
 import { movedArgs, readBatch } from "./admin/move.ts";
 import { peekJobs, readPeeked } from "./admin/peek.ts";
-import { searchById } from "./admin/search.ts";
+import { type Search, searchByIds } from "./admin/search.ts";
 import { readFull, readOverdue, readSizes } from "./admin/sizes.ts";
 import type { RedisConnection } from "./connection/connection.ts";
 import {
@@ -55,8 +55,9 @@ import {
   VANISHED,
 } from "./connection/data_loss.ts";
 import { describeFull, KEY_FULL, missingRights, RequestFailure } from "./connection/errors.ts";
+import { joinCalls } from "./connection/joined_calls.ts";
 import { PermissionCheck } from "./connection/permissions.ts";
-import { MAX_STEP_JOBS, type ScriptCaller } from "./connection/steps.ts";
+import { MAX_STEP_JOBS, MAX_STEPS, type ScriptCaller } from "./connection/steps.ts";
 import type { RedisClient } from "./connection/transport.ts";
 import { deliverMessages, hasMessages } from "./delivery/messages.ts";
 import { HOLDS_ID, type ListLengths, planSettlements, tokensOf } from "./delivery/settle.ts";
@@ -97,6 +98,12 @@ const SEND_OUTBOX = ["", "", "0", ...ONLY_SETTLES];
 const MAX_CATCH_UP_STEPS = 20;
 const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
+/** The state of a job that was searched for, and the rest of the script's reply. */
+interface Searched {
+  readonly state: JobState | undefined;
+  readonly details: unknown[];
+}
+
 export class RedisQueue implements BrokerQueue {
   readonly name: string;
   readonly limits: BrokerLimits;
@@ -122,8 +129,8 @@ export class RedisQueue implements BrokerQueue {
   /** How many claims in a row brought no job, because the queue's upkeep came first. */
   #heldUpClaims = 0;
   readonly #listLengths: ListLengths = new Map();
-  /** The calls of `deleteDead` that wait for their request. */
-  #deleting: { readonly ids: string[]; readonly existed: Promise<readonly unknown[]> } | undefined;
+  readonly #deleteTogether = joinCalls(MAX_DELETED_AT_ONCE, (ids: readonly string[]) => this.#deleteAll(ids));
+  readonly #findTogether = joinCalls(MAX_STEPS, (all: readonly Search[]) => this.#searchAll("find", all));
 
   constructor(name: string, settings: QueueSettings, connection: RedisConnection) {
     const { options } = connection;
@@ -296,8 +303,11 @@ export class RedisQueue implements BrokerQueue {
     return redriveJobs(this.#caller("redrive"), limit, ids);
   }
 
+  /** Calls that are made together share a pipeline, if the server has those. */
   async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
-    const { state, details } = await this.#search("find", id, states);
+    const hasPipeline = this.#client.runAll !== undefined && !this.#client.lacksPipeline;
+    const finding = hasPipeline ? this.#findTogether({ id, states }) : this.#search("find", id, states);
+    const { state, details } = await finding;
     return state && readPeeked(state, details.map(String))[0];
   }
 
@@ -309,17 +319,10 @@ export class RedisQueue implements BrokerQueue {
 
   /** Calls that are made together share a request. */
   async deleteDead(id: string): Promise<boolean> {
-    if (this.#deleting === undefined || this.#deleting.ids.length >= MAX_DELETED_AT_ONCE) {
-      const ids: string[] = [];
-      this.#deleting = { ids, existed: Promise.resolve().then(() => this.#deleteAll(ids)) };
-    }
-    const { ids, existed } = this.#deleting;
-    const index = ids.push(id) - 1;
-    return (await existed)[index] === 1;
+    return (await this.#deleteTogether(id)) === 1;
   }
 
   async #deleteAll(ids: readonly string[]): Promise<readonly unknown[]> {
-    if (this.#deleting?.ids === ids) this.#deleting = undefined;
     const [queues, existed] = (await this.#search("deleteDead", "", ["dead"], ids)).details;
     if (!Array.isArray(existed)) throw this.#unexpectedReply("deleteDead");
     await this.#deliver("deleteDead", queues);
@@ -443,17 +446,27 @@ export class RedisQueue implements BrokerQueue {
     await deliverMessages(this.#caller(verb), queues).catch(() => {});
   }
 
-  /** Carries out a call for one job. Returns the job's state, and the rest of the script's reply. */
+  /** Carries out a call for one job. */
   async #search(
     verb: "find" | "cancel" | "runNow" | "signal" | "deleteDead",
     id: string,
     states: readonly JobState[],
     more?: readonly string[],
-  ): Promise<{ state: JobState | undefined; details: unknown[] }> {
-    const run = this.#caller(verb);
-    const [, next, , state, ...details] = await searchById(run, verb, id, states, more);
-    if (next !== 0) throw this.#unexpectedReply(verb);
-    return { state: ALL_STATES.find((one) => one === state), details };
+  ): Promise<Searched> {
+    return (await this.#searchAll(verb, [{ id, states, more }]))[0] as Searched;
+  }
+
+  async #searchAll(verb: string, searches: readonly Search[]): Promise<Searched[]> {
+    const replies = await searchByIds(
+      this.#caller(verb),
+      verb,
+      searches,
+      this.#connection.options.maxReplyBytes,
+    );
+    return replies.map(([, next, , state, ...details]) => {
+      if (next !== 0) throw this.#unexpectedReply(verb);
+      return { state: ALL_STATES.find((one) => one === state), details };
+    });
   }
 
   /** @param refusal the error of this request's first try, which has found a key full. */

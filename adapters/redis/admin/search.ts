@@ -13,28 +13,43 @@ const MAX_INDEX_STEPS = 20;
 /** The place in a reply of `SEARCH` that asks for an index. */
 const NEEDS_INDEX = -1;
 
-/** Returns the last reply of `SEARCH`. */
-export async function searchById(
+export interface Search {
+  readonly id: string;
+  readonly states: readonly JobState[];
+  /** The script's further arguments. */
+  readonly more?: readonly string[] | undefined;
+}
+
+/**
+ * Returns the last reply of `SEARCH` for each search. Only finds may be several. They share their requests.
+ *
+ * @param maxBytes the most bytes of found jobs in a reply, besides the first job.
+ */
+export async function searchByIds(
   run: ScriptCaller,
   verb: string,
-  id: string,
-  states: readonly JobState[],
-  more: readonly string[] = [],
-): Promise<unknown[]> {
-  for (let [place, skipped, mayScan] = [1, 0, false]; ; ) {
-    const args = [verb, id, states.join(" "), String(place), String(skipped), mayScan ? "1" : ""];
-    const reply = await run(SEARCH, [...args, ...more]);
-    const [, next, skip] = reply;
-    if (next === NEEDS_INDEX && !mayScan) {
-      // The search also works without an index, and reports an error that lasts.
-      await buildIndex(run).catch(() => {});
-      [place, skipped, mayScan] = [1, 0, true];
-    } else if (typeof next === "number" && next > 0) {
-      [place, skipped] = [next, Number(skip)];
-    } else {
-      return reply;
+  searches: readonly Search[],
+  maxBytes: number,
+): Promise<unknown[][]> {
+  const all = searches.map((search) => ({ ...search, reply: ["ok", 1, 0] as unknown[] }));
+  for (let [left, mayScan] = [all, false]; left.length > 0; ) {
+    const share = String(Math.floor(maxBytes / left.length));
+    const steps = left.map(({ id, states, reply: [, place, skipped], more = [] }, at) => [
+      ...[verb, id, states.join(" "), String(place), String(skipped), mayScan ? "1" : ""],
+      ...(at > 0 ? [share] : more),
+    ]);
+    const replies = await run.all(SEARCH, steps);
+    const needsIndex = !mayScan && replies.some(([, next]) => next === NEEDS_INDEX);
+    for (const [at, search] of left.entries()) {
+      const reply = replies[at] as unknown[];
+      search.reply = needsIndex && reply[1] === NEEDS_INDEX ? ["ok", 1, 0] : reply;
     }
+    // The search also works without an index, and reports an error that lasts.
+    if (needsIndex) await buildIndex(run).catch(() => {});
+    mayScan ||= needsIndex;
+    left = left.filter(({ reply: [, next] }) => typeof next === "number" && next > 0);
   }
+  return all.map(({ reply }) => reply);
 }
 
 /** Indexes jobs until none is left, or until producers add them faster. */

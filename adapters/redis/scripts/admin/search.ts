@@ -20,7 +20,11 @@ const FAST_FIND = lua`
 local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
 local most_read = arg() == '1' and math.huge or ${MAX_UNINDEXED}
 local function wants(where) return contains(states, where) end
-local function found(where, detail, due) return {'ok', 0, 0, where, detail, due} end
+local most_bytes = deed == 'find' and tonumber(arg() or '')
+local function found(where, detail, due)
+  if most_bytes and #detail > most_bytes then return {'ok', 1, 0} end
+  return {'ok', 0, 0, where, detail, due}
+end
 
 -- A plain search for this text rules out most jobs, and is faster than reading their ids.
 local field_of_id = '|' .. id .. '|'
@@ -57,7 +61,8 @@ end
  *
  * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search; the number of
  * the place to start at; how many jobs to skip there; `1` to read long places that have no index; the name,
- * the value and the reserve of a signal.
+ * the value and the reserve of a signal. A find may end with the most bytes to return. For a larger job, its
+ * reply says to start again.
  *
  * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
  * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
