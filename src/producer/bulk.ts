@@ -5,31 +5,21 @@
  */
 import * as v from "valibot";
 import { AFTER_HEADER, type JobState, type PeekedJob, supports } from "../broker.ts";
-import { LISTED_HEADER, RUN_HEADER, UNIQUE_HEADER } from "../define/checked.ts";
+import { LISTED_HEADER } from "../define/checked.ts";
 import { InvalidOptionError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { allGroups, cancelGroup } from "../job/groups/lookup.ts";
-import {
-  type BulkAction,
-  type BulkPage,
-  type BulkRefusal,
-  type BulkResult,
-  isStop,
-  type RunFilter,
-} from "../job/list/types.ts";
+import { type BulkAction, type BulkPage, isStop, type RunFilter } from "../job/list/types.ts";
 import { isRun, readSaved } from "../job/saved.ts";
-import { shownId, storedId } from "../names.ts";
-import { Cancellation, progressOf } from "../workflow/cancellation.ts";
-import { cancelJob } from "../workflow/control.ts";
+import { storedId } from "../names.ts";
+import { Cancellation } from "../workflow/cancellation.ts";
 import { actOnRuns } from "../workflow/list/bulk_actions.ts";
 import type { PageRequest } from "../workflow/list/list.ts";
+import { changeJobs, HAS_CANCEL, SHARES_ID } from "./bulk_changes.ts";
 import { firstJobs } from "./job_pages.ts";
 import { able, JOB_STATES } from "./queue_control.ts";
 import { STOP_STATE, stopPage } from "./stop.ts";
-
-const SHARES_ID = "a job of another key has the same id";
-const HAS_CANCEL = "it was cancelled before";
 
 const CURSOR_HELP = "the cursor of an earlier page";
 /**
@@ -124,8 +114,9 @@ async function searchPage(search: Search, page: PageRequest): Promise<BulkPage> 
   // Before any backlog, which the jobs of groups may join meanwhile.
   if (action === "cancel" && index + step === 0 && state === "delayed")
     for (const one of searched) ofGroups += await cancelWhenDone(one, searched, filter);
-  const { changed, refused } = await actOnFirst(search, target, state, limit, diedBy);
-  const found = changed + refused.length;
+  const jobs = await findFirst(search, target, state, limit, diedBy);
+  const found = jobs.length;
+  const { changed, refused } = await changeJobs(target, action, jobs, cancellation);
   const staying = refused.filter(({ reason }) => reason === SHARES_ID || reason === HAS_CANCEL).length;
   const hasMore = found === limit && found > staying;
   // The last two steps find only the jobs that a worker has claimed.
@@ -156,15 +147,14 @@ async function cancelWhenDone(
   return changed;
 }
 
-const CANCELS_AT_ONCE = 16;
-
-async function actOnFirst(
+/** Returns the first jobs of a backlog that the search has to change. */
+async function findFirst(
   search: Search,
   target: ControlTarget,
   state: JobState,
   limit: number,
   diedBy: number,
-): Promise<BulkResult> {
+): Promise<PeekedJob[]> {
   const { key, since = 0, until = Infinity } = search.filter;
   const isWanted = (job: PeekedJob): boolean =>
     !isListed(target, job) &&
@@ -174,20 +164,7 @@ async function actOnFirst(
   const jobs = await firstJobs(target, state, { key, limit, withBodies: false }, isWanted);
   const { cancellation, heldSince = Infinity } = search;
   cancellation.isUnsure ||= jobs.some(({ enqueuedAt }) => enqueuedAt >= heldSince);
-  const refused: BulkRefusal[] = [];
-  const act = async (job: PeekedJob): Promise<void> => {
-    const reason = await change(search, target, job);
-    if (reason !== undefined) refused.push({ queue: target.queue.name, id: shownId(job.id), reason });
-  };
-  // Without `atomic`, a cancel takes many round trips. The jobs behind the first one share them.
-  const isShared = state !== "dead" && target.isWorkflow === false && !supports(target.broker, "atomic");
-  // Cancelling the first job of a key would let the second one run.
-  const left = state === "dead" ? [...jobs] : jobs.toReversed();
-  while (left.length > 0)
-    await Promise.all(
-      left.splice(0, isShared ? Math.min(CANCELS_AT_ONCE, left.length - 1) || 1 : 1).map(act),
-    );
-  return { changed: jobs.length - refused.length, refused };
+  return jobs;
 }
 
 /**
@@ -214,35 +191,4 @@ export function searchedStates(
 async function lastDeath(target: ControlTarget): Promise<number> {
   const [newest] = await able(target, "peek").peek("dead", 1, { withBodies: false, newestFirst: true });
   return Math.ceil(newest?.diedAt ?? 0);
-}
-
-/** Redrives or deletes a dead letter, and cancels any other job. Returns why it could not. */
-async function change(
-  { action, cancellation }: Search,
-  target: ControlTarget,
-  peeked: PeekedJob,
-): Promise<string | undefined> {
-  const { id, key, state, headers } = peeked;
-  const isDead = state === "dead";
-  // These can share an id with a job that the broker would take first. And a run may have its cancel.
-  const first =
-    (isDead || UNIQUE_HEADER in headers || isRun(peeked)) &&
-    (await able(target, "find").find(id, isDead ? [state] : undefined));
-  if (first && first.key !== key) return SHARES_ID;
-  if (action === "delete")
-    return (await able(target, "deleteDead").deleteDead(id)) ? undefined : "it is gone";
-  if (isDead)
-    return (await able(target, "redrive").redrive({ ids: [id], limit: 1 })) > 0 ? undefined : "it is gone";
-  if (isRun(peeked) || (target.isWorkflow ?? RUN_HEADER in headers)) {
-    if (first && (await progressOf(target.queue, first)).isCancelled) {
-      cancellation.mayGoOn = true;
-      return HAS_CANCEL;
-    }
-    // No step begins after this. So a run that still has no journal can be deleted like a plain job.
-    await cancelJob(target, shownId(id), cancellation);
-    const job = await able(target, "find").find(id);
-    if (job === undefined || isRun(job)) return undefined;
-  }
-  const was = await able(target, "cancel").cancel(id);
-  return was === undefined || was === "done" ? "it has ended" : undefined;
 }

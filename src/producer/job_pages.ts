@@ -15,7 +15,7 @@ import { peekedBodies, type ShownBodies } from "./body_start.ts";
 import { able } from "./queue_control.ts";
 
 /** Each page reads those before it too, so pages end after this many jobs. */
-const MAX_DEPTH = 10_000;
+export const MAX_DEPTH = 10_000;
 
 const CURSOR_HELP = "the cursor of an earlier page";
 export const PAGE_CURSOR = v.optional(

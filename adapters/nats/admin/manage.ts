@@ -137,7 +137,7 @@ export class Admin {
   async peek(
     state: JobState,
     limit: number,
-    { search = "", newestFirst = false, isKey }: PeekOptions,
+    { search = "", newestFirst = false, withBodies = true, isKey }: PeekOptions,
     timeoutMs: number,
   ): Promise<PeekedJob[]> {
     if (!(limit >= 1)) return [];
@@ -145,7 +145,7 @@ export class Admin {
     const matches = searchFor(search);
     if (state === "done")
       return this.#tracking.results.peek(await this.#queue.api("peek", timeoutMs), most, matches);
-    if (state === "dead") return this.#peekDead(most, matches, newestFirst, timeoutMs);
+    if (state === "dead") return this.#peekDead(most, matches, { newestFirst, withBodies }, timeoutMs);
     const standing = await this.#look("peek", timeoutMs);
     if (state === "delayed") {
       return this.#peekLater(standing, standing.later.slice(standing.due), "delayed", most, matches);
@@ -338,14 +338,15 @@ export class Admin {
   async #peekDead(
     limit: number,
     matches: Matches,
-    newestFirst: boolean,
+    { newestFirst, withBodies }: PeekOptions,
     timeoutMs: number,
   ): Promise<PeekedJob[]> {
     const session = await this.#queue.link.session("peek", timeoutMs);
     const api = new JetStreamApi(session, "peek", timeoutMs);
     const found: PeekedJob[] = [];
     for await (const page of deadLetters(api, this.#queue.names.dead, newestFirst)) {
-      found.push(...(await this.#shown(api, page, "dead", matches, limit)));
+      const jobs = await this.#shown(api, page, "dead", matches, limit - found.length);
+      found.push(...(withBodies ? jobs : jobs.map((job) => ({ ...job, body: "" }))));
       if (found.length >= limit) break;
     }
     return found.slice(0, limit);

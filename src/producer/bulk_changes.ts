@@ -1,0 +1,172 @@
+/**
+ * Cancels, redrives or deletes the jobs that a search by key has found. The jobs share their round trips.
+ *
+ * @module
+ */
+import type { PeekedJob } from "../broker.ts";
+import { RUN_HEADER, UNIQUE_HEADER } from "../define/checked.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import type { BulkAction, BulkRefusal, BulkResult } from "../job/list/types.ts";
+import { isRun } from "../job/saved.ts";
+import { shownId } from "../names.ts";
+import { type Cancellation, progressOf } from "../workflow/cancellation.ts";
+import { cancelJob } from "../workflow/control.ts";
+import { MAX_DEPTH } from "./job_pages.ts";
+import { able } from "./queue_control.ts";
+
+export const SHARES_ID = "a job of another key has the same id";
+export const HAS_CANCEL = "it was cancelled before";
+const IS_GONE = "it is gone";
+
+/** The most jobs whose calls are in flight together. */
+const MAX_AT_ONCE = 20;
+/** A group has at most one job for so many of an invocation's requests. It may run out of them halfway. */
+const REQUESTS_PER_MEMBER = 10;
+/** Listing this many dead letters takes about as long as redriving one by itself. */
+const LISTED_PER_JOB = 128;
+
+/** Says why a job was not changed. Undefined if it was. */
+type Refusal = string | undefined;
+
+/** @param jobs have one key and one state, and are in the order of a peek. */
+export async function changeJobs(
+  target: ControlTarget,
+  action: BulkAction,
+  jobs: readonly PeekedJob[],
+  cancellation: Cancellation,
+): Promise<BulkResult> {
+  if (action === "redrive") return redriveInOrder(target, jobs);
+  // Cancelling the first job of a key would let the second one run.
+  const groups =
+    action === "delete"
+      ? groupsOf(target, jobs)
+      : [...groupsOf(target, jobs.slice(1).reverse()), jobs.slice(0, 1)];
+  const refused: BulkRefusal[] = [];
+  for (const group of groups) {
+    const reasons = await forAll(group, (job) =>
+      action === "delete" ? deleteDead(target, job) : cancel(target, job, cancellation),
+    );
+    refused.push(...group.flatMap((job, at) => refusalOf(target, job, reasons[at])));
+  }
+  return { changed: jobs.length - refused.length, refused };
+}
+
+/** Concurrent redrives could overtake each other. So one call takes many jobs, and the calls take turns. */
+async function redriveInOrder(target: ControlTarget, jobs: readonly PeekedJob[]): Promise<BulkResult> {
+  const redrive = (some: readonly PeekedJob[]): Promise<number> =>
+    able(target, "redrive").redrive({ ids: [...new Set(some.map(({ id }) => id))], limit: some.length });
+  const safeIds = await unsharedIds(target, jobs);
+  const isSafe = ({ id }: PeekedJob): boolean => safeIds.has(id);
+  const refused: BulkRefusal[] = [];
+  let changed = 0;
+  for (const some of splitWhere(jobs, (job, [first = job]) => isSafe(job) !== isSafe(first))) {
+    if (some.every(isSafe)) {
+      changed += await redrive(some);
+      continue;
+    }
+    for (const group of groupsOf(target, some)) {
+      const reasons = await forAll(group, (job) => checkDead(target, job));
+      for (const [at, job] of group.entries()) {
+        const reason = reasons[at] ?? ((await redrive([job])) > 0 ? undefined : IS_GONE);
+        changed += Number(reason === undefined);
+        refused.push(...refusalOf(target, job, reason));
+      }
+    }
+  }
+  return { changed, refused };
+}
+
+/**
+ * Returns the ids that only these jobs have among the oldest dead letters. A broker redrives by id, oldest
+ * first, so it could take another key's job. Leaves out the jobs that are gone, or too far from the front.
+ */
+async function unsharedIds(target: ControlTarget, jobs: readonly PeekedJob[]): Promise<Set<string>> {
+  // Fewer jobs take fewer requests one by one.
+  if (jobs.length < 4) return new Set();
+  const own = [...Map.groupBy(jobs, ({ id }) => id)];
+  const most = Math.min(MAX_DEPTH, jobs.length * LISTED_PER_JOB);
+  for (let asked = 2 * jobs.length; ; asked = Math.min(8 * asked, most)) {
+    const front = await able(target, "peek").peek("dead", asked, { withBodies: false });
+    const listed = Map.groupBy(front, ({ id }) => id);
+    const mayGoOn = front.length >= asked && asked < most;
+    if (mayGoOn && own.some(([id]) => !listed.has(id))) continue;
+    const keysOf = (some: readonly PeekedJob[] = []): string => JSON.stringify(some.map(({ key }) => key));
+    return new Set(own.flatMap(([id, some]) => (keysOf(listed.get(id)) === keysOf(some) ? id : [])));
+  }
+}
+
+async function deleteDead(target: ControlTarget, job: PeekedJob): Promise<Refusal> {
+  const refusal = await checkDead(target, job);
+  return refusal ?? ((await able(target, "deleteDead").deleteDead(job.id)) ? undefined : IS_GONE);
+}
+
+/** Refuses a dead letter if the broker would take another key's in its place. */
+async function checkDead(target: ControlTarget, { id, key }: PeekedJob): Promise<Refusal> {
+  const first = await able(target, "find").find(id, ["dead"]);
+  return first && first.key !== key ? SHARES_ID : undefined;
+}
+
+async function cancel(
+  target: ControlTarget,
+  peeked: PeekedJob,
+  cancellation: Cancellation,
+): Promise<Refusal> {
+  const { id, key, headers } = peeked;
+  // These can share an id with a job that the broker would take first. And a run may have its cancel.
+  const first = (UNIQUE_HEADER in headers || isRun(peeked)) && (await able(target, "find").find(id));
+  if (first && first.key !== key) return SHARES_ID;
+  if (mayBeRun(target, peeked)) {
+    if (first && (await progressOf(target.queue, first)).isCancelled) {
+      cancellation.mayGoOn = true;
+      return HAS_CANCEL;
+    }
+    // No step begins after this. So a run that still has no journal can be deleted like a plain job.
+    await cancelJob(target, shownId(id), cancellation);
+    const job = await able(target, "find").find(id);
+    if (job === undefined || isRun(job)) return undefined;
+  }
+  const was = await able(target, "cancel").cancel(id);
+  return was === undefined || was === "done" ? "it has ended" : undefined;
+}
+
+function mayBeRun({ isWorkflow }: ControlTarget, job: PeekedJob): boolean {
+  return isRun(job) || (isWorkflow ?? RUN_HEADER in job.headers);
+}
+
+/** Splits jobs into groups whose calls may be in flight together. */
+function groupsOf(target: ControlTarget, jobs: readonly PeekedJob[]): PeekedJob[][] {
+  const most = Math.min(MAX_AT_ONCE, target.platform.limits.requests / REQUESTS_PER_MEMBER);
+  return splitWhere(
+    jobs,
+    (job, group) =>
+      group.length >= most ||
+      // Two calls with one id could both find the same job.
+      group.some(({ id }) => id === job.id) ||
+      // A run takes many requests, and passes its cancel on to jobs that may be among these.
+      [job, ...group].some((one) => mayBeRun(target, one)),
+  );
+}
+
+function splitWhere<T>(items: readonly T[], beginsPart: (item: T, last: readonly T[]) => boolean): T[][] {
+  const parts: T[][] = [];
+  for (const item of items) {
+    const last = parts.at(-1);
+    if (last === undefined || beginsPart(item, last)) parts.push([item]);
+    else last.push(item);
+  }
+  return parts;
+}
+
+/** Rejects only when all calls have ended, so that no job changes after the caller has seen the error. */
+async function forAll(
+  group: readonly PeekedJob[],
+  call: (job: PeekedJob) => Promise<Refusal>,
+): Promise<Refusal[]> {
+  const calls = group.map(call);
+  await Promise.allSettled(calls);
+  return Promise.all(calls);
+}
+
+function refusalOf({ queue }: ControlTarget, { id }: PeekedJob, reason: Refusal): BulkRefusal[] {
+  return reason === undefined ? [] : [{ queue: queue.name, id: shownId(id), reason }];
+}
