@@ -20,6 +20,8 @@ type Position = StoredSchedule & Pick<ScheduleEntry, "earlier">;
 interface Advanced<T> {
   /** When the jobs to enqueue were due, in Unix milliseconds. */
   readonly runs: readonly number[];
+  /** When the first occurrence without a job so far is or was due. Undefined during a pause. */
+  readonly first?: number;
   /** The next occurrence. Undefined if the schedule is never due again. */
   readonly next: T | undefined;
 }
@@ -56,7 +58,7 @@ export function advance<T extends Position>(schedule: T, now: number, most: numb
     isResumed: undefined,
     earlier: earlier && at <= earlier.until ? earlier : undefined,
   };
-  return { runs, next: at === Number.POSITIVE_INFINITY ? undefined : next };
+  return { runs, first, next: at === Number.POSITIVE_INFINITY ? undefined : next };
 }
 
 /** Returns a schedule's old times up to its last change, and its new ones after that. */

@@ -21,6 +21,8 @@ export const RETRY_SCHEDULE_LATER: Verdict = { kind: "retry", delayMs: 10_000, i
 
 /** How often a worker without a free slot checks its schedules. Well below `LATE_MS`. */
 const FULL_CHECK_MS = 15_000;
+/** The most jobs that are looked up before a write, so that a short drain gets to write. */
+const MAX_LOOKUPS = 50;
 
 export class Keeper extends RecordKeeper {
   readonly #store: ScheduleStore;
@@ -39,7 +41,7 @@ export class Keeper extends RecordKeeper {
     wakes = false,
   ) {
     super(queue, context, timeoutMs);
-    this.#store = new ScheduleStore(queue, context.platform, this.send);
+    this.#store = new ScheduleStore(queue, context.platform, this.send, () => this.#maxLookups());
     this.#declarations = new Declarations(this.#store, declared, {
       phase: context.isRepeated ? "repeating" : "starting",
       wakes,
@@ -113,6 +115,18 @@ export class Keeper extends RecordKeeper {
         throw error;
       }
     });
+  }
+
+  /** Each lookup may be a request of its own, and the write that follows needs one more. */
+  #maxLookups(): number {
+    const { platform, budget } = this.context;
+    let count = Math.min(MAX_LOOKUPS, Math.ceil(platform.limits.requests / 4));
+    for (; budget !== undefined && count > 1; count = Math.ceil(count / 2)) {
+      const release = budget.reserveForSchedules(count + 1, false);
+      release?.();
+      if (release !== undefined) break;
+    }
+    return count;
   }
 
   #sendBack(): void {

@@ -35,9 +35,17 @@ export class ScheduleStore {
   readonly queue: RecordQueue;
   readonly platform: StorePlatform;
   readonly send: Send;
+  /** Returns how many jobs may be looked up together now. */
+  readonly maxLookups: () => number;
 
   /** @param queue has records. */
-  constructor(queue: BrokerQueue, platform: StorePlatform, send: Send = (_, call) => call()) {
+  constructor(
+    queue: BrokerQueue,
+    platform: StorePlatform,
+    send: Send = (_, call) => call(),
+    maxLookups: () => number = () => 1,
+  ) {
+    this.maxLookups = maxLookups;
     this.queue = queue as RecordQueue;
     this.platform = platform;
     this.send = send;

@@ -13,11 +13,9 @@ import { MAX_LENGTH, type ScheduleChange, type ScheduleStore } from "./store.ts"
 
 /** When to try a schedule again that this worker cannot read, in milliseconds. */
 const UNREADABLE_MS = 60_000;
-/** The most jobs that are looked up before a write, so that a short drain gets to write. */
-const MAX_LOOKUPS = 20;
 
 export type ScheduleLog = (
-  level: "info" | "error",
+  level: "info" | "warn" | "error",
   message: string,
   schedule: string,
   error?: unknown,
@@ -27,6 +25,8 @@ export type ScheduleLog = (
 type Sweep = (due: RecordPage) => Promise<boolean>;
 
 interface Tick extends ScheduleChange {
+  /** Logged once the change is written. */
+  readonly note?: readonly [level: "info" | "warn", message: string] | undefined;
   /** Set if the run has to be skipped while the job with this id is unfinished. */
   readonly overlap?: { readonly id: string; readonly skipped: ScheduleEntry };
 }
@@ -69,18 +69,18 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog, ski
     const entry = readScheduleEntry(record);
     const most = Math.min(store.queue.limits.maxEnqueue, Math.ceil(MAX_LENGTH / value.length));
     const { skipsOverlap, last } = entry;
-    const { runs, next } = advance(entry, store.platform.wallNow(), skipsOverlap ? Infinity : most);
+    const now = store.platform.wallNow();
+    const { runs, first = Infinity, next } = advance(entry, now, skipsOverlap ? Infinity : most);
     if (skipReason !== undefined && runs.length > 0) {
       log("error", skipReason, nameInRecord(name), new Error(skipReason));
       return store.change(name, version, next && { ...next, last });
     }
     // The next tick looks this job up. A broker without an index finds a job with `records` quickly.
     const findable = skipsOverlap && !offers(store.queue, "jobIndex") && { records: [] };
-    const jobs = (skipsOverlap ? runs.slice(-1) : runs).map((at) => ({
-      ...toDueJob(entry, at),
-      ...findable,
-    }));
-    const tick = { ...store.change(name, version, next), jobs };
+    const times = skipsOverlap ? runs.slice(-1) : runs;
+    const jobs = times.map((at) => ({ ...toDueJob(entry, at), ...findable }));
+    const note = first < (times[0] ?? now) ? droppedNote(first, now) : undefined;
+    const tick = { ...store.change(name, version, next), jobs, note };
     if (!skipsOverlap || last === undefined || next === undefined || jobs.length === 0) return tick;
     return { ...tick, overlap: { id: toDueJob(entry, last).id, skipped: { ...next, last } } };
   } catch (error) {
@@ -92,21 +92,42 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog, ski
   }
 }
 
+function droppedNote(first: number, now: number): Tick["note"] {
+  const lateSeconds = Math.round((now - first) / 1_000);
+  return [
+    "warn",
+    `Dropped occurrences, because the schedule is ${lateSeconds} s late. Keep a worker running, or drain more often`,
+  ];
+}
+
 /** Writes a batch, without the runs that would overlap. Returns false after a conflict. */
 async function writeTicks(store: ScheduleStore, ticks: readonly Tick[], log: ScheduleLog): Promise<boolean> {
-  const changes: ScheduleChange[] = ticks.filter(({ overlap }) => overlap === undefined);
-  for (const { overlap, ...tick } of ticks) {
-    if (overlap === undefined) continue;
-    const unfinished = await store
-      .send("find", () => store.queue.find(overlap.id, ["held", "ready", "delayed"]))
-      .catch(async (error: unknown) => {
+  const write = async (some: readonly Tick[]): Promise<boolean> => {
+    if (some.length > 0 && !(await store.write(some))) return false;
+    for (const { note, write } of some) if (note) log(...note, nameInRecord(write.name));
+    return true;
+  };
+  const checked = ticks.filter(({ overlap }) => overlap === undefined);
+  const left = ticks.filter(({ overlap }) => overlap !== undefined);
+  do {
+    const some = await withoutOverlaps(store, left.splice(0, store.maxLookups())).catch(
+      async (error: unknown) => {
         // A drain may have no request left for more. The next one continues from here.
-        await store.writeAll(changes);
+        await write(checked);
         throw error;
-      });
-    if (unfinished) log("info", "Skipped a run, because the last one is unfinished", overlap.skipped.name);
-    changes.push(unfinished ? store.change(tick.write.name, tick.write.ifVersion, overlap.skipped) : tick);
-    if (changes.length >= MAX_LOOKUPS && !(await store.write(changes.splice(0)))) return false;
-  }
-  return await store.writeAll(changes);
+      },
+    );
+    if (!(await write([...checked.splice(0), ...some]))) return false;
+  } while (left.length > 0);
+  return true;
+}
+
+/** Looks up the last jobs of these ticks together, so that an adapter can send them in one request. */
+async function withoutOverlaps(store: ScheduleStore, ticks: readonly Tick[]): Promise<Tick[]> {
+  const check = async ({ overlap, ...tick }: Tick): Promise<Tick> => {
+    if (!overlap || !(await store.queue.find(overlap.id, ["held", "ready", "delayed"]))) return tick;
+    const skip = store.change(tick.write.name, tick.write.ifVersion, overlap.skipped);
+    return { ...skip, note: ["info", "Skipped a run, because the last one is unfinished"] };
+  };
+  return ticks.length === 0 ? [] : store.send("find", () => Promise.all(ticks.map(check)), ticks.length);
 }

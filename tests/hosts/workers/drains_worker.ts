@@ -70,6 +70,13 @@ const OWN_CALLS = {
   rows: () => takeRows().rowsWritten,
   losePokes: (_, loses) => (losesPokes = loses),
   schedule: (to, name, interval) => jobs.schedules.set(every(name, interval, to, { name })),
+  scheduleMany(to, names, interval, start, end) {
+    const times = { overlap: "skip", start: new Date(start), end: new Date(end) };
+    return Promise.all(names.map((name) => jobs.schedules.set(every(name, interval, to, { name }, times))));
+  },
+  schedulesOf: (to) => jobs.schedules.list(to),
+  now: () => Date.now(),
+  byKey: (queue, action, key) => jobs.bulk(action, { queue, key }).catch(String),
   unschedule: (to, name) => jobs.schedules.remove(to, name),
   enqueueFor: (to, key, body) => jobs.for(key).enqueue(to, body),
   inTransaction: (to, body) => client().begin((transaction) => jobs.with(transaction).enqueue(to, body)),

@@ -1,0 +1,60 @@
+// needs: redis, nats
+/** Work on many jobs or schedules stays within the free plan's 50 requests and six connections. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { createJobs, PermanentError, queue } from "../../../runtimes/app/mod.ts";
+import { BROKERS, deploy } from "./drains_app.ts";
+
+describe.each(["Redis", "NATS"])("on %s", (kind) => {
+  let broker: Awaited<ReturnType<typeof BROKERS.NATS>>;
+  let app: Awaited<ReturnType<typeof deploy>>;
+  beforeAll(async () => {
+    broker = await BROKERS[kind]();
+    // No limit on connections, so that the records show how many Eddy opens.
+    app = await deploy(broker, { objects: {}, rules: { connections: null, steadyClock: true } });
+  });
+  afterAll(async () => {
+    await app?.[Symbol.asyncDispose]();
+    await broker?.[Symbol.asyncDispose]();
+  });
+
+  async function expectWithinPlan() {
+    const records = await app.workerd.records();
+    if (process.env.VERBOSE)
+      console.log(records.map((one) => `${one.requests}/${one.connections}`).join(" "));
+    expect(records.filter(({ refused, connections, error }) => refused || connections > 6 || error)).toEqual(
+      [],
+    );
+  }
+
+  test.each([
+    ["redrive", 100],
+    ["delete", 50],
+    ["cancel", 20],
+  ])("one invocation can %s %d jobs of a key", async (action, count) => {
+    const others = queue("others").handle(() => Promise.reject(new PermanentError("Refused")), {
+      concurrency: 50,
+    });
+    const jobs = createJobs({ broker: broker.broker, queues: [others], log() {} });
+    await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
+    await jobs.enqueueMany(others, Array(count).fill({ body: {}, key: action }));
+    while (action !== "cancel" && (await jobs.counts(others)).failed < count) await jobs.drain();
+    expect(await app.call("byKey", "others", action, action)).toEqual({ changed: count, refused: [] });
+    await expectWithinPlan();
+    await jobs.clear(others, { state: "ready" });
+  });
+
+  test("one cron looks up the last jobs of 60 schedules", async () => {
+    const names = Array.from({ length: 60 }, (_, n) => `s${n}`);
+    const dueTimes = async () =>
+      new Set((await app.call<{ nextAt: number }[]>("schedulesOf", "mails")).map(({ nextAt }) => nextAt));
+    for (let occurrence = 0; occurrence < 2; occurrence++) {
+      const start = await app.call<number>("now");
+      for (let at = 0; at < names.length; at += 6)
+        await app.call("scheduleMany", "mails", names.slice(at, at + 6), "1h", start, start + 7_200_000);
+      await app.workerd.records();
+      await app.workerd.scheduled();
+      await expectWithinPlan();
+      expect(await dueTimes()).toEqual(new Set([start + 3_600_000]));
+    }
+  });
+});
