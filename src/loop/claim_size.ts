@@ -4,7 +4,7 @@
  * @module
  */
 import { MAX_TICK_MS } from "./block_watch.ts";
-import { AutoPrefetch, movingAverage } from "./prefetch.ts";
+import { AutoPrefetch, MAX_WAIT_FOR_SLOT_MS, movingAverage } from "./prefetch.ts";
 
 /** A queue's figures from an earlier drain. */
 export interface EarlierJobStats {
@@ -32,7 +32,7 @@ export interface ClaimOptions {
   readonly prefetch: number | "auto";
   /** The most jobs per slot that the rule asks for. Undefined for its own ceiling. */
   readonly autoCeiling: number | undefined;
-  /** True if a worker may claim before a slot is free, to hide the round trip. */
+  /** True if a claim may be sent before a slot is free, to hide the round trip. */
   readonly claimAhead: boolean;
 }
 
@@ -47,6 +47,8 @@ export class ClaimSize {
   #recentJobs = 0;
   #recentWorkMs = 0;
   #roundTripMs: number | undefined;
+  /** True once jobs were released for lack of a slot. */
+  #assumesUnevenJobs = false;
   #prefetch: number;
   #lastClaimAsked = 1;
   #lastClaimGot = 0;
@@ -136,8 +138,8 @@ export class ClaimSize {
     const { claimAhead, concurrency } = this.#options;
     const { averageMs, roundTripMs } = this;
     // A drain never claims ahead, because it may end before it gets to those jobs.
-    if (this.#isDrain || !claimAhead || averageMs === undefined || roundTripMs === undefined)
-      return undefined;
+    if (this.#isDrain || !claimAhead || averageMs === undefined || !roundTripMs) return undefined;
+    if (this.#wouldReleaseBatch(averageMs, runningForMs)) return undefined;
     // After a short claim the queue is probably empty. Claims for one job leave the rest to other workers.
     if (!this.wasLastClaimFull || this.#lastClaimAsked < 2) return undefined;
     // One batch ahead at most. Otherwise a job that hangs would let its worker take the whole queue.
@@ -146,6 +148,21 @@ export class ClaimSize {
     const workMs = Math.max(0, (waiting + running) * averageMs - runningForMs) / concurrency;
     // Whole milliseconds, so that the estimate cannot shrink for ever without becoming 0.
     return Math.max(0, Math.ceil(workMs - roundTripMs * 1.25));
+  }
+
+  /**
+   * True if a batch that is claimed ahead would wait too long for its slots. Slots of even jobs come free
+   * together. With uneven ones that takes about one job's time, and a few quick ones pull the rule's average down.
+   */
+  #wouldReleaseBatch(averageMs: number, runningForMs: number): boolean {
+    const recentMs = (this.#recentWorkMs + runningForMs) / Math.max(1, this.#recentJobs);
+    const areUneven = this.#assumesUnevenJobs || recentMs > 2 * averageMs;
+    return areUneven && recentMs > MAX_WAIT_FOR_SLOT_MS;
+  }
+
+  /** Call when jobs are released for lack of a slot. */
+  noteLackOfSlots(): void {
+    this.#assumesUnevenJobs = true;
   }
 
   /**

@@ -485,6 +485,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** Call when jobs are released for lack of a slot. */
   noteLackOfSlots(jobs: number): void {
     this.lackedSlots = true;
+    this.claimSize.noteLackOfSlots();
     if (this.worker.isDrain && this.jobsToReclaim !== undefined) this.jobsToReclaim += jobs;
   }
 

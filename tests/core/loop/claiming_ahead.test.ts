@@ -1,5 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { uneven } from "../../hosts/busy/call_figures.ts";
 import { expectNoOverlap, noStrayRejections, World } from "../../support/world.ts";
 
 noStrayRejections();
@@ -62,6 +64,53 @@ describe("claiming ahead", () => {
     expect(ahead).toBe(0);
     expect(world.told("started").length).toBe(20);
     await world.platform.run(worker.stop());
+  });
+});
+
+/** A queue 50 ms away. Its jobs take as many milliseconds as their bodies say. */
+class DistantQueue extends World {
+  spans = [];
+
+  constructor(concurrency, options = {}) {
+    super({ roundTripMs: 50, ...options });
+    const handle = ({ body }) => {
+      this.spans.push([this.platform.now(), this.platform.now() + body]);
+      return this.platform.sleep(body);
+    };
+    this.concurrency = concurrency;
+    this.worker = createJobs({ queues: [queue("work").handle(handle, { concurrency })], log() {} }).worker();
+  }
+
+  /** Adds jobs whose times are exponentially distributed. */
+  async addUneven(count, ms) {
+    for (let n = 1; n <= count; n++)
+      await this.add(1, { body: `${Math.ceil(-ms * Math.log(uneven(n, 1, 0)))}` });
+  }
+
+  /** Returns the share of busy slots from the start of this job until the last start. */
+  busyShareFrom(job) {
+    const [[from], [to]] = [this.spans[job], this.spans.at(-1)];
+    const busy = this.spans.map(([start, end]) => Math.max(0, Math.min(to, end) - Math.max(from, start)));
+    return busy.reduce((sum, ms) => sum + ms) / (to - from) / this.concurrency;
+  }
+
+  get released() {
+    return this.told("settled").filter(({ verdict }) => verdict === "release").length;
+  }
+}
+
+describe("slow jobs", () => {
+  test("are not claimed ahead only to be released, and quick ones are claimed ahead again", async () => {
+    const world = new DistantQueue(50);
+    await world.addUneven(600, 3_000);
+    await world.startDefinition(world.worker);
+    await world.untilEmpty();
+    expect(world.released).toBeGreaterThan(0);
+    expect(world.released).toBeLessThan(60);
+
+    await world.addUneven(4_000, 100);
+    await world.untilEmpty();
+    expect(world.busyShareFrom(3_000)).toBeGreaterThan(0.95);
   });
 });
 
