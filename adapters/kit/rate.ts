@@ -12,6 +12,15 @@ export const PERIOD_FACTOR = 1.015;
  * the longer period leaves over, so `jobs` + 1 jobs of a key never fit into one period.
  */
 export const KEY_SLACK = PERIOD_FACTOR - 1;
+/**
+ * A quick key's claims on Redis and Postgres come a round trip late, which `KEY_SLACK` of a second does not
+ * cover. So its jobs may come `slackMs` early, and its period is `extraMs` longer. The difference of the two
+ * is a margin for the time between a claim and a start.
+ *
+ * At 50 a second, a job is due every 21.7 ms. A claim that is 60 ms late brings three, and 51 jobs take at least
+ * 1,025 ms. Shorter periods would lose too much to this, and lower rates lose little to a round trip.
+ */
+export const QUICK_KEY = { maxIntervalMs: 100, minPeriodMs: 1_000, slackMs: 60, extraMs: 85 } as const;
 /** Deliveries within this share of a period are counted together. */
 export const RATE_GRAIN = 1 / 200;
 

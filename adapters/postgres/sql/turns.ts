@@ -1,9 +1,14 @@
-import { KEY_SLACK, PERIOD_FACTOR } from "../../kit/rate.ts";
+import { KEY_SLACK, PERIOD_FACTOR, QUICK_KEY } from "../../kit/rate.ts";
 import { KEY_FLOORS, OPEN_LEASES, placesOfKey } from "./floors.ts";
 import { RULES_OF_KEY } from "./key_limits.ts";
 
-/** The time between two jobs of a key under `_rate`, in milliseconds. */
-const INTERVAL = `(_rate->>'perMs')::float * ${PERIOD_FACTOR} / (_rate->>'jobs')::float`;
+const PER_MS = "(_rate->>'perMs')::float";
+const JOBS = "(_rate->>'jobs')::float";
+const IS_QUICK = `${PER_MS} between ${QUICK_KEY.minPeriodMs} and ${JOBS} * ${QUICK_KEY.maxIntervalMs}`;
+/** The time between two jobs of a key under `_rate`, and how early one may come, in milliseconds. */
+const INTERVAL = `greatest(${PER_MS} * ${PERIOD_FACTOR},
+  case when ${IS_QUICK} then ${PER_MS} + ${QUICK_KEY.extraMs} end) / ${JOBS}`;
+const SLACK = `greatest(${PER_MS} * ${KEY_SLACK}, case when ${IS_QUICK} then ${QUICK_KEY.slackMs} end)`;
 
 /**
  * Jobs of the same key take turns, and queues have rules. The column `turn` is 0 for the next job of a key, 1
@@ -64,7 +69,7 @@ declare
   _next double precision;
 begin
   if _rate is null then return; end if;
-  _next := greatest(eddy.paced_until(_queue, _key), _now - _ms * ${KEY_SLACK}) + ${INTERVAL};
+  _next := greatest(eddy.paced_until(_queue, _key), _now - ${SLACK}) + ${INTERVAL};
   insert into eddy.seen (queue, kind, id, until, n, claimed_at, interval_ms)
   values (_queue.n, 'pace', _key, ceil(_next + 2 * _ms), _next, _now, ${INTERVAL})
   on conflict (queue, kind, id) do update

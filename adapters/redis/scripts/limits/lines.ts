@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { KEY_SLACK } from "../../../kit/rate.ts";
+import { KEY_SLACK, QUICK_KEY } from "../../../kit/rate.ts";
 import { lua } from "../base/lua.ts";
 
 /** Each gap that leaves the end of a line costs a command. */
@@ -174,7 +174,8 @@ end
 local function save_paces(q, items)
   local key = q.prefix .. 'paces'
   if #items == 0 then return end
-  local forgotten = now() - math.max(q.key_rate and q.key_rate.perMs or 0, tonumber(q.limited or 0)) * ${KEY_SLACK}
+  local longest = math.max(q.key_rate and q.key_rate.perMs or 0, tonumber(q.limited or 0))
+  local forgotten = now() - math.max(longest * ${KEY_SLACK}, ${QUICK_KEY.slackMs})
   insist({'ZREMRANGEBYSCORE', key, '-inf', string.format('%.3f', forgotten)})
   in_parts(insist, 'ZADD', key, items)
 end

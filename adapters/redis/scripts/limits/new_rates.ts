@@ -42,7 +42,7 @@ end
 -- Returns true if keys are left for another call.
 local function under_new_key_rate(old, rate, own_key)
   if not (state.keys and old) or rate and rate.perMs / rate.jobs >= old.perMs / old.jobs then return end
-  local latest = whole(math.ceil(now() + (rate and rate.perMs * ${PERIOD_FACTOR} / rate.jobs or 0)))
+  local latest = whole(math.ceil(now() + (rate and pace_of(rate) or 0)))
   local starts_by_key, paces, jobs, skipped, has_more = {}, {}, {}, 0, true
   while has_more and #paces == 0 do
     local keys, found = {}, own_key and {own_key, call('ZSCORE', PACES, own_key) or 0}
@@ -59,7 +59,7 @@ local function under_new_key_rate(old, rate, own_key)
     skipped = skipped + #keys
     has_more = #keys == ${MAX_STEP_JOBS}
   end
-  local paced = paced_jobs(starts_by_key, old.perMs * ${PERIOD_FACTOR} / old.jobs, tonumber(latest))
+  local paced = paced_jobs(starts_by_key, pace_of(old), tonumber(latest))
   for _, record in ipairs(paced) do add_pair(jobs, latest, record) end
   -- The jobs come first, because only the old paces lead to them.
   in_parts(must, 'ZADD', DELAYED, jobs)

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { KEY_SLACK, PERIOD_FACTOR, RATE_GRAIN } from "../../../kit/rate.ts";
+import { KEY_SLACK, PERIOD_FACTOR, QUICK_KEY, RATE_GRAIN } from "../../../kit/rate.ts";
 import { lua } from "../base/lua.ts";
 
 export const LIMITS = lua`
@@ -22,12 +22,23 @@ local function rules_of(q)
   return q.decoded_rules
 end
 
+-- Returns the time between two jobs of a key, and how early one may come. See QUICK_KEY in kit/rate.ts.
+local function pace_of(rate)
+  local ms = rate.perMs
+  local period, slack = ms * ${PERIOD_FACTOR}, ms * ${KEY_SLACK}
+  if ms >= ${QUICK_KEY.minPeriodMs} and ms <= rate.jobs * ${QUICK_KEY.maxIntervalMs} then
+    period = math.max(period, ms + ${QUICK_KEY.extraMs})
+    slack = math.max(slack, ${QUICK_KEY.slackMs})
+  end
+  return period / rate.jobs, slack
+end
+
 -- Sets when the next job of a key may be ready. Call it for each delivery.
 local function next_of_key(q, line)
   local rate = line.rate or q.key_rate
   if not rate then return end
-  local interval = rate.perMs * ${PERIOD_FACTOR} / rate.jobs
-  line.starts = math.max(line.starts, now() - rate.perMs * ${KEY_SLACK}) + interval
+  local interval, slack = pace_of(rate)
+  line.starts = math.max(line.starts, now() - slack) + interval
 end
 
 -- Jobs whose verdicts are set aside count as held, but nobody runs them. So each raises the limits by one.
