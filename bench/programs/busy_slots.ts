@@ -2,14 +2,15 @@
  * Measures the share of slots that a backlog keeps busy, with and without keys and limits. Beside a backlog with
  * keys, it also measures how long another key's job takes from its enqueue to its start.
  *
- * `bun bench/programs/busy_slots.ts [Redis NATS] [worker paid] [--cases PATTERN] [--away 50] [--seconds 6]
- * [--jobs N] [--objects N] [--commit EARLIER]`. `paid` is the object of `EDDY_DRAINS`.
+ * `bun bench/programs/busy_slots.ts [Redis NATS] [worker drain cron paid free] [--cases PATTERN] [--away 50]
+ * [--seconds 6] [--jobs N] [--objects N] [--commit EARLIER]`. `drain` runs on Bun, and `cron` on Workers. `paid`
+ * and `free` are the object of `EDDY_DRAINS`. The default is `worker paid`.
  *
  * @module
  */
 import { parseArgs } from "node:util";
 import { uneven } from "../../tests/hosts/busy/call_figures.ts";
-import { type App, BROKERS, deploy, type Setup } from "../../tests/hosts/busy/deploy.ts";
+import { type App, BROKERS, deploy, RUNNERS, type Setup } from "../../tests/hosts/busy/deploy.ts";
 import { choose } from "../support/choices.ts";
 import { unpackForWorkers } from "../support/earlier.ts";
 import { printColumns } from "../support/table.ts";
@@ -19,6 +20,8 @@ interface Backlog {
   /** The jobs' average time. If they are uneven, it is exponentially distributed. */
   readonly ms: number;
   readonly isUneven?: boolean;
+  /** True if a job spends its time in a request, which takes a connection. Otherwise it sleeps. */
+  readonly isCall?: boolean;
   /** The jobs are dealt out among so many keys. */
   readonly keys?: number;
   readonly limits?: object;
@@ -37,6 +40,10 @@ const CASES: Readonly<Record<string, Backlog>> = {
   "10 ms": { slots: 8, ms: 10 },
   "300 ms, 1 slot": { slots: 1, ms: 300 },
   uneven: UNEVEN,
+  "uneven 20 ms, 16 slots": { ...UNEVEN, slots: 16, ms: 20 },
+  "uneven, 16 slots": { ...UNEVEN, slots: 16 },
+  "uneven 300 ms, 16 slots": { ...UNEVEN, slots: 16, ms: 300 },
+  "uneven calls, 4 slots": { ...UNEVEN, slots: 4, isCall: true },
   "uneven, 50 slots": { ...UNEVEN, slots: 50 },
   "uneven, one key": { ...UNEVEN, keys: 1 },
   "uneven, three keys": { ...UNEVEN, keys: 3 },
@@ -76,33 +83,44 @@ async function firstStart(app: App, key?: string): Promise<number> {
   }
 }
 
-/** Returns the busy slots in percent, and the other key's wait in seconds. */
-async function measure(setup: Setup, { slots, ms, isUneven, keys, limits }: Backlog): Promise<number[]> {
+async function measure(setup: Setup, backlog: Backlog): Promise<Record<string, number>> {
+  const { slots, ms, isUneven, isCall, keys, limits } = backlog;
   const queues = { work: { handler: "printed", concurrency: slots, limits } };
   await using app = await deploy("queues_worker.ts", setup, { queues });
   const length = Number(flags.jobs ?? 4 * slots + ((WARM_UP_MS + measuredMs + 4_000) * slots) / ms);
-  const jobs = Array.from({ length }, (_, n) => ({
-    body: { sleepMs: isUneven ? -ms * Math.log(uneven(n, 1, 0)) : ms },
-    key: keys && `k${n % keys}`,
-  }));
+  const jobs = Array.from({ length }, (_, n) => {
+    const ownMs = isUneven ? -ms * Math.log(uneven(n, 1, 0)) : ms;
+    return { body: isCall ? { name: n, ms: ownMs } : { sleepMs: ownMs }, key: keys && `k${n % keys}` };
+  });
   await app.cron();
   await app.call("pauseQueue", "work");
   while (jobs.length > 0) await app.call("enqueueMany", "work", jobs.splice(0, 500));
   await app.call("resumeQueue", "work");
+  void app.cron();
   const from = (await firstStart(app)) + WARM_UP_MS;
   const to = from + measuredMs;
   await Bun.sleep(to - Date.now());
   if (keys) await app.enqueue("work", 1, () => ({ sleepMs: ms }), "other");
-  const waits = keys ? [((await firstStart(app, "other")) - to) / 1_000] : [];
+  const wait = keys && { "another key's wait, s": ((await firstStart(app, "other")) - to) / 1_000 };
   await Bun.sleep(to + (isUneven ? 6 : 2) * ms - Date.now());
   for (const failure of new Set(await app.failures())) console.error(failure);
-  const busyMs = ranIn(app).map(
-    ({ startedAt, endedAt }) => Math.min(to, endedAt) - Math.max(from, startedAt),
-  );
-  return [(100 * busyMs.reduce((sum, one) => sum + Math.max(0, one), 0)) / measuredMs / slots, ...waits];
+  const ran = ranIn(app).filter(({ startedAt, endedAt }) => endedAt >= from && startedAt < to);
+  const busyMs = ran.reduce((sum, job) => sum + Math.min(to, job.endedAt) - Math.max(from, job.startedAt), 0);
+  const started = ran.filter(({ startedAt }) => startedAt >= from).length;
+  return {
+    "busy slots, %": (100 * busyMs) / measuredMs / slots,
+    ...(isCall && { "calls a second": (1_000 * started) / measuredMs }),
+    ...wait,
+  };
 }
 
-const [brokers, runners] = choose(positionals, BROKERS, ["worker", "paid"] as const);
+const ALL_RUNNERS = [...RUNNERS, "drain"] as const;
+const namesRunner = ALL_RUNNERS.some((runner) => positionals.includes(runner));
+const [brokers, runners] = choose(
+  positionals,
+  BROKERS,
+  namesRunner ? ALL_RUNNERS : (["worker", "paid"] as const),
+);
 using earlier = flags.commit ? unpackForWorkers(flags.commit) : undefined;
 const options = flags.objects ? { objects: { work: Number(flags.objects) } } : {};
 const setups = brokers.flatMap((broker) =>
@@ -113,9 +131,8 @@ const setups = brokers.flatMap((broker) =>
 const measuring = setups.map(async (setup): Promise<[string, Record<string, number>]> => {
   const column: Record<string, number> = {};
   for (const [name, backlog] of Object.entries(CASES).filter(([name]) => name.match(flags.cases))) {
-    const [busy = 0, wait] = await measure({ ...setup, options, roundTripMs: Number(flags.away) }, backlog);
-    column[`${name}: busy slots, %`] = busy;
-    if (wait !== undefined) column[`${name}: another key's wait, s`] = wait;
+    const figures = await measure({ ...setup, options, roundTripMs: Number(flags.away) }, backlog);
+    for (const [figure, value] of Object.entries(figures)) column[`${name}: ${figure}`] = value;
   }
   return [`${setup.broker} ${setup.runner} ${setup.root ? flags.commit : ""}`, column];
 });

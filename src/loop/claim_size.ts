@@ -47,8 +47,8 @@ export class ClaimSize {
   #recentJobs = 0;
   #recentWorkMs = 0;
   #roundTripMs: number | undefined;
-  /** True once jobs were released for lack of a slot. */
-  #assumesUnevenJobs = false;
+  /** True once jobs were released for lack of a slot. A drain is too short to find that out each time. */
+  #assumesUnevenJobs: boolean;
   #prefetch: number;
   #lastClaimAsked = 1;
   #lastClaimGot = 0;
@@ -66,6 +66,7 @@ export class ClaimSize {
     this.#options = options;
     this.#hasFrozenClock = clockStops;
     this.#isDrain = isDrain;
+    this.#assumesUnevenJobs = isDrain;
     this.#autoPrefetch = new AutoPrefetch(measured?.averageMs, measured?.prefetch, options.autoCeiling);
     this.#prefetch = this.#autoPrefetch.current;
   }
@@ -137,8 +138,7 @@ export class ClaimSize {
   claimAheadInMs(waiting: number, running: number, runningForMs: number): number | undefined {
     const { claimAhead, concurrency } = this.#options;
     const { averageMs, roundTripMs } = this;
-    // A drain never claims ahead, because it may end before it gets to those jobs.
-    if (this.#isDrain || !claimAhead || averageMs === undefined || !roundTripMs) return undefined;
+    if (!claimAhead || averageMs === undefined || !roundTripMs) return undefined;
     if (this.#wouldReleaseBatch(averageMs, runningForMs)) return undefined;
     // After a short claim the queue is probably empty. Claims for one job leave the rest to other workers.
     if (!this.wasLastClaimFull || this.#lastClaimAsked < 2) return undefined;
@@ -169,10 +169,10 @@ export class ClaimSize {
    * Returns how many jobs so many slots finish in a second, or 0 before the first one has ended.
    *
    * @param runningForMs How long the running jobs have been running, added up. Quick jobs end first.
+   * @param waitForClaims True if the slots are idle during each claim.
    */
-  jobsPerSecond(slots: number, runningForMs: number): number {
-    // A drain's slots wait for each claim.
-    const claimMs = this.#isDrain ? Math.min(this.#roundTripMs ?? 0, ...this.#roundTripsMs) : 0;
+  jobsPerSecond(slots: number, runningForMs: number, waitForClaims: boolean): number {
+    const claimMs = waitForClaims ? Math.min(this.#roundTripMs ?? 0, ...this.#roundTripsMs) : 0;
     const workMs = this.#recentWorkMs + runningForMs + (claimMs * this.#recentJobs) / this.#prefetch;
     const slotMs = workMs / Math.min(slots, this.#options.concurrency);
     return (1_000 * this.#recentJobs) / Math.max(MIN_PACE_SAMPLE_MS, slotMs);

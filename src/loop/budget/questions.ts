@@ -30,6 +30,8 @@ export interface Budget<Queue> {
 
   // --- questions, which change nothing ---
 
+  /** True if the drain has so much left that it may claim ahead, as a worker does. */
+  isAmple(queue: Queue, now: number): boolean;
   /** Returns how many of these slots a claim should fill. With 0, it has to wait. */
   slotsToFill(queue: Queue, slots: number, now: number): number;
   /** Returns how many of the `wanted` jobs a claim may ask for. */

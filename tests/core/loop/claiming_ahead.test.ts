@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { uneven } from "../../hosts/busy/call_figures.ts";
+import { drained } from "../../support/draining.ts";
 import { expectNoOverlap, noStrayRejections, World } from "../../support/world.ts";
 
 noStrayRejections();
@@ -112,6 +113,41 @@ describe("slow jobs", () => {
     await world.untilEmpty();
     expect(world.busyShareFrom(3_000)).toBeGreaterThan(0.95);
   });
+});
+
+describe("a drain with an ample budget", () => {
+  test.each([20, 100, 300])("is as busy as a worker with uneven jobs of %d ms", async (ms) => {
+    const [ofWorker, ofDrain] = [new DistantQueue(16), new DistantQueue(16)];
+    for (const world of [ofWorker, ofDrain]) await world.addUneven(1_500, ms);
+    await ofWorker.startDefinition(ofWorker.worker);
+    await ofWorker.untilEmpty();
+    await drained(ofDrain, ofDrain.worker, { budget: { maxMs: 50_000, maxRequests: 1_000 } });
+    expect(ofDrain.busyShareFrom(500)).toBeGreaterThan(ofWorker.busyShareFrom(500) - 0.05);
+  });
+
+  test("releases no slow jobs", async () => {
+    const world = new DistantQueue(50);
+    await world.addUneven(300, 3_000);
+    expect(await drained(world, world.worker)).toMatchObject({ acked: 300, released: 0 });
+  });
+
+  test.each([{ maxMs: 3_000 }, { maxRequests: 110 }, { maxJobs: 300 }])(
+    "stops claiming ahead before %j runs out",
+    async (budget) => {
+      const world = new DistantQueue(2);
+      await world.add(1_200, { body: "60" });
+      const wasAhead = [];
+      world.broker.fault = ({ claim }) => {
+        const received = world.told("claimed").reduce((sum, { got }) => sum + got, 0);
+        if (claim) wasAhead.push(received - world.told("finished").length >= 2);
+      };
+      const report = await drained(world, world.worker, { budget });
+      expect(report).toMatchObject({ acked: report.jobs, lost: 0 });
+      expect(report.stopped).not.toBe("empty");
+      expect(wasAhead).toContain(true);
+      expect(wasAhead.slice(-2)).toEqual([false, false]);
+    },
+  );
 });
 
 describe("verdicts if claims wait at the broker", () => {

@@ -130,6 +130,7 @@ const CLAIM: Claim = {
 function budget(of: Partial<Budget<QueueState>> = {}): Budget<QueueState> {
   return {
     kind: "bounded",
+    isAmple: () => false,
     slotsToFill: (_, slots) => slots,
     recheckAt: () => NEVER,
     maxBatchWaitMs: () => 0,

@@ -104,18 +104,21 @@ describe("a drain", () => {
     }
   });
 
-  test("never claims ahead", async () => {
-    const world = new World({ roundTripMs: 20 });
-    await world.add(100);
-    let ahead = 0;
-    world.broker.fault = (asked) => {
-      const received = world.told("claimed").reduce((sum, one) => sum + one.got, 0);
-      if (asked.claim !== undefined && received > world.told("finished").length) ahead += 1;
-      return undefined;
-    };
-    await drained(world, define(world.takes(5)));
-    expect(ahead).toBe(0);
-  });
+  test.each([{ maxRequests: 100 }, { maxJobs: 100 }, { maxMs: 1_000 }])(
+    "with %j never claims ahead",
+    async (budget) => {
+      const world = new World({ roundTripMs: 20 });
+      await world.add(100);
+      let ahead = 0;
+      world.broker.fault = (asked) => {
+        const received = world.told("claimed").reduce((sum, one) => sum + one.got, 0);
+        if (asked.claim !== undefined && received > world.told("finished").length) ahead += 1;
+        return undefined;
+      };
+      await drained(world, define(world.takes(5)), { budget });
+      expect(ahead).toBe(0);
+    },
+  );
 });
 
 test("a drain with a budget of time or requests runs many queues at once from the first job on", async () => {

@@ -598,8 +598,8 @@ export const CORE: readonly Mutant[] = [
     name: "claims-under-way-count",
     loses: "claims of two queues at one time do not spend one budget twice",
     file: "src/loop/budget/budget.ts",
-    search: "jobs += takenJobs + (unansweredClaim?.max ?? 0);",
-    replace: "jobs += takenJobs;",
+    search: "jobs += queue.takenJobs + (queue.unansweredClaim?.max ?? 0);",
+    replace: "jobs += queue.takenJobs;",
     tests: [REGRESSIONS],
   },
   {

@@ -23,6 +23,8 @@ export interface LoopWatchOptions {
   readonly machine: Machine;
   readonly queues: ReadonlyMap<string, { readonly plan: QueuePlan; readonly model: QueueModel }>;
   readonly isDrain: boolean;
+  /** True for a drain whose budget is never ample. */
+  readonly hasTightBudget: boolean;
   readonly maxInFlight: number;
   /** True if the broker holds an expired lease until another claim takes its jobs. */
   readonly isFenced: boolean;
@@ -109,7 +111,7 @@ export class LoopWatch {
     });
     if (known !== undefined) return;
     this.#timed.claimSent(queue);
-    checkRoom(queue, request, this.#options.isDrain, this.#fail);
+    checkRoom(queue, request, this.#options.hasTightBudget, this.#fail);
     queue.askedBefore = queue.lastAsked;
     queue.lastAsked = request.max;
   }

@@ -67,6 +67,10 @@ interface Life {
   running: RunningWorker | undefined;
 }
 
+function isTight({ maxMs, maxRequests = Infinity, maxJobs = Infinity }: DrainPlan): boolean {
+  return maxMs <= 1_000 || maxRequests <= 100 || maxJobs <= 100;
+}
+
 class Lives {
   readonly watches: LoopWatch[] = [];
   readonly #world: World;
@@ -93,6 +97,7 @@ class Lives {
       machine,
       queues,
       isDrain: this.#isDrain,
+      hasTightBudget: "maxMs" in this.#plan && isTight(this.#plan),
       maxInFlight: plan.maxInFlight,
       isFenced: !plan.lacks.includes("fenced"),
       fail,

@@ -38,7 +38,7 @@ export const PROMISES = {
   tooManyRunning: "no more handlers run than concurrency allows",
   overlappingClaims: "two claims at one queue by one worker never overlap",
   claimWithoutSlot: "nothing is claimed without a free slot, except one batch ahead",
-  aheadInDrain: "a drain claims nothing ahead",
+  aheadInDrain: "a drain with a tight budget claims nothing ahead",
   tooManyHeld: "no more jobs are held than the limits allow",
   unjustVerdict: "a verdict fits the handler's end",
   twoVerdicts: "a delivery has one verdict",

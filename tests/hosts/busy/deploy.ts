@@ -16,7 +16,8 @@ export const RUNNERS = ["worker", "cron", "paid", "free"] as const;
 
 export interface Setup {
   readonly broker: (typeof BROKERS)[number] | "EDDY_QUEUE";
-  readonly runner: (typeof RUNNERS)[number];
+  /** With `drain`, each cron is that command on Bun. */
+  readonly runner: (typeof RUNNERS)[number] | "drain";
   /** Further options of `createJobs`. */
   readonly options?: object;
   /** The distance of the broker. Default 10. */
@@ -33,6 +34,8 @@ type Env = Record<string, string>;
 interface Host {
   readonly origin: string;
   readonly workerd?: Workerd;
+  /** Runs a cron, and returns "ok" or what went wrong. */
+  cron?(): Promise<string>;
   output(): string;
 }
 
@@ -50,10 +53,14 @@ async function onBun(
   file: string,
   env: Env,
   stack: AsyncDisposableStack,
-  { root = ROOT, workers: length = 1 }: Setup,
+  { root = ROOT, runner, workers: length = runner === "worker" ? 1 : 0 }: Setup,
 ): Promise<Host> {
+  // Drains start after `stack` has been moved.
+  const processes = stack.use(new AsyncDisposableStack());
   const start = (...args: string[]) =>
-    stack.use(new RunningCommand([process.execPath, ...args], { cwd: root, env: { ...env, NO_COLOR: "1" } }));
+    processes.use(
+      new RunningCommand([process.execPath, ...args], { cwd: root, env: { ...env, NO_COLOR: "1" } }),
+    );
   const workers = Array.from({ length }, () => start("runtimes/bun/main.ts", "worker", file));
   const server = start(
     "-e",
@@ -63,7 +70,14 @@ async function onBun(
   );
   const ready = workers.map((worker) => worker.outputs(/Ready/));
   const [[origin]] = await Promise.all([server.outputs(/http:\S+\d(?=\/)/), ...ready]);
-  return { origin, output: () => workers.map(({ out, err }) => out + err).join("") };
+  const cron = async (): Promise<string> => {
+    const drain = start("runtimes/bun/main.ts", "drain", file, "--max-time", "50s");
+    workers.push(drain);
+    const { code } = await drain.ended();
+    return code === 0 ? "ok" : `exit code ${code}`;
+  };
+  const output = () => workers.map(({ out, err }) => out + err).join("");
+  return { origin, output, ...(runner === "drain" && { cron }) };
 }
 
 async function inWorkerd(file: string, env: Env, stack: AsyncDisposableStack, setup: Setup): Promise<Host> {
@@ -83,7 +97,12 @@ async function inWorkerd(file: string, env: Env, stack: AsyncDisposableStack, se
     output: (text) => (output += text),
   });
   stack.defer(() => workerd.stop());
-  return { origin: (await workerd.url()).origin, workerd, output: () => output };
+  return {
+    origin: (await workerd.url()).origin,
+    workerd,
+    output: () => output,
+    cron: () => workerd.scheduled(),
+  };
 }
 
 /** Starts a file, which can read `settings`. A relative path starts in this folder. */
@@ -93,8 +112,8 @@ export async function deploy(file: string, setup: Setup, settings: object) {
   const options = { plan: setup.runner === "free" ? "free" : "paid", ...setup.options };
   const SETTINGS = JSON.stringify({ ...settings, options, service: service.url });
   const env = { ...(await startBroker(setup, stack)), SETTINGS };
-  const start = setup.runner === "worker" ? onBun : inWorkerd;
-  const { origin, workerd, output } = await start(resolve(import.meta.dir, file), env, stack, setup);
+  const start = setup.runner === "worker" || setup.runner === "drain" ? onBun : inWorkerd;
+  const { origin, workerd, output, cron } = await start(resolve(import.meta.dir, file), env, stack, setup);
   const failures: string[] = [];
 
   const call = async (...args: unknown[]): Promise<object> => {
@@ -123,8 +142,8 @@ export async function deploy(file: string, setup: Setup, settings: object) {
     },
     /** Fires the cron, if the host has one. Never rejects. */
     async cron() {
-      const outcome = await workerd?.scheduled().catch(String);
-      if (workerd && outcome !== "ok") failures.push(`cron: ${outcome}`);
+      const outcome = await cron?.().catch(String);
+      if (cron && outcome !== "ok") failures.push(`cron: ${outcome}`);
     },
     /** Lists the errors, the further attempts, and the invocations that exceeded a limit. */
     async failures() {
