@@ -79,7 +79,7 @@ function dockerfileOf(runtime) {
 describe.each(Object.entries(RUNTIMES))("%s", (runtime, { programs, add, run, sample }) => {
   const docker = dockerfileOf(runtime);
   const command = JSON.parse(docker.CMD).join(" ");
-  let home;
+  let home: Awaited<ReturnType<typeof scratch>>;
 
   // The script that has started the tests names npm and its Node in these variables.
   const inherited = Object.keys(process.env).filter((key) => /^(npm_(?!config_registry)|NODE$)/.test(key));

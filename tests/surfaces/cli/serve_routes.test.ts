@@ -182,8 +182,8 @@ function echoed(url) {
 describe.each([...RUNTIMES, ...sized([], ["bun 1.3.0"])])("%s", (title) => {
   const [runtime, version] = title.split(" ");
   const stack = new AsyncDisposableStack();
-  let served;
-  let own;
+  let served: [string, RunningCommand];
+  let own: [string, RunningCommand];
   beforeAll(async () => {
     const files = {
       "app.ts": ADAPTERS[runtime] + APP,
