@@ -53,7 +53,7 @@ test("a queue has to be open, and its broker not closed", async () => {
     runNow: () => queue.runNow!("a"),
   };
   for (const [verb, call] of Object.entries(verbs)) {
-    expect(call()).rejects.toMatchObject({
+    await expect(call()).rejects.toMatchObject({
       code: "broker-failed",
       broker: "recorder",
       verb,
@@ -65,15 +65,17 @@ test("a queue has to be open, and its broker not closed", async () => {
   for (const call of Object.values(verbs)) await call();
   broker.isClosed = true;
   for (const [verb, call] of Object.entries({ ...verbs, open: () => queue.open() })) {
-    expect(call()).rejects.toThrow(`Cannot ${words[verb] ?? verb}: the broker is closed; open a new one`);
+    await expect(call()).rejects.toThrow(
+      `Cannot ${words[verb] ?? verb}: the broker is closed; open a new one`,
+    );
   }
 });
 
 test("a failed open leaves the queue closed", async () => {
   const { queue } = recorded({ open: () => Promise.reject(new Error("unreachable")) });
-  expect(queue.open()).rejects.toThrow("unreachable");
+  await expect(queue.open()).rejects.toThrow("unreachable");
   await Bun.sleep(0);
-  expect(queue.renew(["lease"])).rejects.toThrow("is not open");
+  await expect(queue.renew(["lease"])).rejects.toThrow("is not open");
 });
 
 test("an enqueue comes before open if the adapter allows it", async () => {
@@ -99,14 +101,14 @@ test("the adapter sees neither wrong arguments nor empty lists", async () => {
   await queue.open();
   calls.length = 0;
   const retry: Settlement = { delivery: DELIVERY, verdict: { kind: "retry", delayMs: -1 } };
-  expect(queue.enqueue("a b", [job("a")])).rejects.toThrow('requestId is "a b"');
-  expect(queue.enqueue("request", [job("a", { body: "12345678901" })])).rejects.toThrow("maxBodyBytes");
-  expect(queue.claim({ leaseId: "lease", max: 0, waitMs: 0 })).rejects.toThrow("max is 0");
-  expect(queue.settle([retry])).rejects.toThrow("delayMs is -1");
-  expect(queue.renew(["a|b"])).rejects.toThrow('leaseId is "a|b"');
-  expect(queue.exchange!({ settle: [retry], renew: [] })).rejects.toThrow("delayMs is -1");
-  expect(queue.exchange!({ settle: [], renew: [], remember: "é" })).rejects.toThrow("remember");
-  expect(queue.find!(undefined as never)).rejects.toThrow("id is undefined");
+  await expect(queue.enqueue("a b", [job("a")])).rejects.toThrow('requestId is "a b"');
+  await expect(queue.enqueue("request", [job("a", { body: "12345678901" })])).rejects.toThrow("maxBodyBytes");
+  await expect(queue.claim({ leaseId: "lease", max: 0, waitMs: 0 })).rejects.toThrow("max is 0");
+  await expect(queue.settle([retry])).rejects.toThrow("delayMs is -1");
+  await expect(queue.renew(["a|b"])).rejects.toThrow('leaseId is "a|b"');
+  await expect(queue.exchange!({ settle: [retry], renew: [] })).rejects.toThrow("delayMs is -1");
+  await expect(queue.exchange!({ settle: [], renew: [], remember: "é" })).rejects.toThrow("remember");
+  await expect(queue.find!(undefined as never)).rejects.toThrow("id is undefined");
   expect(await queue.enqueue("request", [])).toEqual([]);
   expect(await queue.settle([])).toEqual([]);
   expect(await queue.renew([])).toEqual([]);

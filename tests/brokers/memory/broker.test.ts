@@ -74,7 +74,7 @@ test("connections share the engine, and each is closed by itself", async () => {
   const theirs = other.queue("work", SETTINGS);
   await theirs.open();
   expect(ids(await take(theirs))).toEqual(["a"]);
-  expect(claim(queue, 1)).rejects.toThrow("Cannot claim: the broker is closed");
+  await expect(claim(queue, 1)).rejects.toThrow("Cannot claim: the broker is closed");
 });
 
 test("several news of one turn make one call", async () => {
@@ -112,7 +112,7 @@ test("a body larger than the limit is refused, by bytes, and not repeated", asyn
   expect((error as RangeError).message).toBe(
     `Cannot enqueue job large: its body is larger than maxBodyBytes, which is ${maxBodyBytes}`,
   );
-  expect(put(queue, job("bytes", { body: new Uint8Array(maxBodyBytes + 1) }))).rejects.toThrow(
+  await expect(put(queue, job("bytes", { body: new Uint8Array(maxBodyBytes + 1) }))).rejects.toThrow(
     "maxBodyBytes",
   );
 });
@@ -124,9 +124,9 @@ test("arguments that mean nothing are refused, each with its name", async () => 
   expect(() => broker.queue("work", { ...SETTINGS, requestTimeoutMs: Number.NaN })).toThrow(
     "requestTimeoutMs is NaN",
   );
-  expect(claim(queue, 1, "a b")).rejects.toThrow('leaseId is "a b"');
-  expect(queue.claim({ leaseId: "l", max: 1, waitMs: -1 })).rejects.toThrow("waitMs is -1");
-  expect(put(queue, job("a|b"))).rejects.toThrow('id is "a|b"');
-  expect(put(queue, job("a", { delayMs: Number.NaN }))).rejects.toThrow("delayMs is NaN");
-  expect(queue.enqueue("", [job("a")])).rejects.toThrow('requestId is ""');
+  await expect(claim(queue, 1, "a b")).rejects.toThrow('leaseId is "a b"');
+  await expect(queue.claim({ leaseId: "l", max: 1, waitMs: -1 })).rejects.toThrow("waitMs is -1");
+  await expect(put(queue, job("a|b"))).rejects.toThrow('id is "a|b"');
+  await expect(put(queue, job("a", { delayMs: Number.NaN }))).rejects.toThrow("delayMs is NaN");
+  await expect(queue.enqueue("", [job("a")])).rejects.toThrow('requestId is ""');
 });

@@ -186,8 +186,8 @@ describe("with other programs", () => {
   test("queues that could lose jobs are refused, all others keep their settings", async () => {
     await channel.queueDeclare("transient", { durable: false });
     await channel.queueDeclare("short-lived", { autoDelete: true });
-    expect(opened("transient")).rejects.toThrow("it is not durable, so jobs could get lost");
-    expect(opened("short-lived")).rejects.toThrow("it is deleted with its last consumer");
+    await expect(opened("transient")).rejects.toThrow("it is not durable, so jobs could get lost");
+    await expect(opened("short-lived")).rejects.toThrow("it is deleted with its last consumer");
     for (const type of ["classic", "quorum"]) {
       await channel.queueDeclare(`own-${type}`, {}, { "x-queue-type": type, "x-max-length": 9 });
       const queue = await opened(`own-${type}`);
@@ -305,7 +305,7 @@ describe("nothing is lost", () => {
   test("if a queue was deleted, an enqueue fails, and the next one creates it again", async () => {
     const queue = await opened("deleted");
     await channel.queueDelete("deleted");
-    expect(put(queue, "a")).rejects.toThrow("Cannot enqueue: queue deleted was deleted");
+    await expect(put(queue, "a")).rejects.toThrow("Cannot enqueue: queue deleted was deleted");
     await put(queue, "b");
     expect(ids(await take(queue))).toEqual(["b"]);
     const waiting = queue.claim({ leaseId: "waiting", max: 1, waitMs: 60_000 }).catch(() => {});
@@ -323,7 +323,7 @@ describe("nothing is lost", () => {
     const deliveries = await take(queue);
     await channel.queueDelete("buried.dead");
     const bury = () => settle(queue, deliveries, { kind: "dead", error: "it failed" });
-    expect(bury()).rejects.toThrow("queue buried.dead was deleted");
+    await expect(bury()).rejects.toThrow("queue buried.dead was deleted");
     expect(await bury()).toEqual(["done"]);
     expect(ids(await queue.peek!("dead", 10))).toEqual(["a"]);
   });
@@ -353,7 +353,7 @@ describe("nothing is lost", () => {
     const later = job("a", { delayMs: 250 });
     await put(queue, later);
     await channel.queueDelete("eddy.delay.250");
-    expect(put(queue, later)).rejects.toThrow("was deleted, or the one for its delay");
+    await expect(put(queue, later)).rejects.toThrow("was deleted, or the one for its delay");
     await put(queue, later);
     const { deliveries } = await queue.claim({ leaseId: "no-delays", max: 1, waitMs: 15_000 });
     expect(ids(deliveries)).toEqual(["a"]);
@@ -361,7 +361,9 @@ describe("nothing is lost", () => {
 
   test("a delay above 97 days is refused", async () => {
     const queue = await opened("too-late");
-    expect(put(queue, job("a", { delayMs: 100 * 86_400_000 }))).rejects.toThrow("RabbitMQ delays at most");
+    await expect(put(queue, job("a", { delayMs: 100 * 86_400_000 }))).rejects.toThrow(
+      "RabbitMQ delays at most",
+    );
   });
 });
 
@@ -391,7 +393,7 @@ describe("a worker goes on", () => {
       socket: { open: (socket) => void socket.write(new Uint8Array(8)), data() {} },
     });
     const other = new RabbitMqBroker({ url: `amqp://127.0.0.1:${stranger.port}` });
-    expect(opened("strange", other)).rejects.toThrow("Cannot open: Invalid frame end 0");
+    await expect(opened("strange", other)).rejects.toThrow("Cannot open: Invalid frame end 0");
     await other.close();
     stranger.stop(true);
   });
@@ -483,6 +485,6 @@ describe("errors", () => {
 
   test("a queue that does not exist is not created by tools", async () => {
     const queue = broker.queue("absent", { ...SETTINGS, create: false });
-    expect(queue.open()).rejects.toMatchObject({ code: "queue-absent" });
+    await expect(queue.open()).rejects.toMatchObject({ code: "queue-absent" });
   });
 });

@@ -62,7 +62,7 @@ describe("while another connection is writing", () => {
     block();
     const waiting = put(queue, "a");
     await broker.close();
-    expect(waiting).rejects.toThrow("the broker is closed");
+    await expect(waiting).rejects.toThrow("the broker is closed");
     await waiting.catch(() => {});
   });
 });
@@ -107,7 +107,7 @@ describe("a queue of transactions", () => {
       throw tries === 1 ? BUSY : new Error("on purpose");
     });
     const next = all.run(() => "next");
-    expect(failing).rejects.toThrow("on purpose");
+    await expect(failing).rejects.toThrow("on purpose");
     expect(await next).toBe("next");
     expect(tries).toBe(2);
   });

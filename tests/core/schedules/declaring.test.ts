@@ -66,6 +66,6 @@ test("a broker without follow-up jobs is refused by name", async () => {
     schedules: schedules(every("a", "5m", work, {})),
   });
   const message = "The faulty broker does not support schedules. Enqueue the jobs from a cron";
-  expect(platform.run(drain(worker, { broker, platform }))).rejects.toThrow(message);
-  expect(platform.run(new Schedules({ broker, platform }).list(work))).rejects.toThrow(message);
+  await expect(platform.run(drain(worker, { broker, platform }))).rejects.toThrow(message);
+  await expect(platform.run(new Schedules({ broker, platform }).list(work))).rejects.toThrow(message);
 });

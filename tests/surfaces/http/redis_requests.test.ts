@@ -71,5 +71,5 @@ test("evictions can be ignored", async () => {
   const enqueue = (options: object) =>
     new Producer({ broker: redis.connect(options), platform }).enqueue(queue("plain"), 1);
   expect(await enqueue({ onEvictions: "ignore" })).toMatchObject({ duplicate: false });
-  expect(enqueue({})).rejects.toThrow(BrokerRefusedError);
+  await expect(enqueue({})).rejects.toThrow(BrokerRefusedError);
 });
