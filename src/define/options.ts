@@ -114,7 +114,7 @@ export interface HandlerOptions {
   readonly onFailure?: QueueRef;
   /**
    * Whether the next claim may be sent while jobs of the last one still run. This hides the network's
-   * latency. Default true.
+   * latency. Default: true in a worker, and false in a drain, which may start such a job after its cancel.
    */
   readonly claimAhead?: boolean;
   /**
@@ -227,7 +227,7 @@ const HANDLER = options({
   keepDone: v.optional(KEEP_DONE),
   keepDead: v.optional(KEEP_DEAD),
   onFailure: v.optional(FAILURE_QUEUE),
-  claimAhead: v.optional(flag, true),
+  claimAhead: v.optional(flag),
   renew: v.optional(flag, true),
 });
 
@@ -267,6 +267,8 @@ export interface ResolvedOptions {
   /** @internal Called with each queue that the handler enqueues to. */
   readonly warnIfUndeclared?: ((queue: Pick<QueueRef, "name">) => void) | undefined;
   readonly claimAhead: boolean;
+  /** @internal True if drains claim ahead too. They can miss the cancel of such a job, so the user has to ask. */
+  readonly claimAheadInDrains: boolean;
   readonly renew: boolean;
   readonly batchSize: number;
   /** How long a batch waits for more jobs, in milliseconds. */
@@ -325,7 +327,8 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     keepDone: given.keepDone,
     ...(given.keepDead && { keepDead: given.keepDead }),
     ...(given.onFailure && { onFailure: given.onFailure }),
-    claimAhead: given.claimAhead && !startsAtOnce && !isLimited,
+    claimAhead: (given.claimAhead ?? true) && !startsAtOnce && !isLimited,
+    claimAheadInDrains: given.claimAhead === true,
     renew,
     batchSize,
     batchWaitMs,

@@ -273,7 +273,7 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
     if (queue.lackedSlots) return NEVER;
     const inMs = queue.claimSize.claimAheadInMs(waiting.length, queue.calls.size, queue.totalRunningMs(now));
-    return inMs === undefined || isOnTightBudget(queue, now) ? NEVER : now + inMs;
+    return inMs === undefined || claimsOnlyForFreeSlots(queue, now) ? NEVER : now + inMs;
   }
   // Verdicts are about to be sent, and one request can do both.
   const comesLater = queue.deferredClaimAt !== NEVER && !queue.wasEmpty;
@@ -285,9 +285,10 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
   return Math.min(pollAt, queue.retryAt, lateAt);
 }
 
-/** True if a drain claims only for free slots, because it might not get to further jobs. */
-function isOnTightBudget(queue: QueueState, now: number): boolean {
-  return queue.worker.budget?.isAmple(queue, now) === false;
+/** True for a drain that was not asked to claim ahead, or might not get to further jobs. */
+function claimsOnlyForFreeSlots(queue: QueueState, now: number): boolean {
+  const { budget } = queue.worker;
+  return budget !== undefined && !(queue.options.claimAheadInDrains && budget.isAmple(queue, now));
 }
 
 /** True if a claim could reach the broker before the verdicts, and so take newer jobs than those released. */
@@ -347,8 +348,8 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
 /** Returns how many jobs the queue can take in the second after a claim of `max`. */
 function paceAfterClaim(queue: QueueState, max: number, slots: number, now: number): number {
   const { budget } = queue.worker;
-  const isTight = isOnTightBudget(queue, now);
-  const pace = queue.claimSize.jobsPerSecond(queue.calls.size + slots, queue.totalRunningMs(now), isTight);
+  const slotsWait = claimsOnlyForFreeSlots(queue, now);
+  const pace = queue.claimSize.jobsPerSecond(queue.calls.size + slots, queue.totalRunningMs(now), slotsWait);
   if (budget?.kind !== "bounded" || queue.hadKeys === false || pace < 1) return pace;
   const room = budget.roomToClaim(queue, max + Math.floor(pace), now);
   return typeof room === "number" ? Math.max(0, room - max) : 0;

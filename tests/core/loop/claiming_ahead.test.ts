@@ -72,14 +72,17 @@ describe("claiming ahead", () => {
 class DistantQueue extends World {
   spans = [];
 
-  constructor(concurrency, options = {}) {
-    super({ roundTripMs: 50, ...options });
+  constructor(concurrency, options = { claimAhead: true }) {
+    super({ roundTripMs: 50 });
     const handle = ({ body }) => {
       this.spans.push([this.platform.now(), this.platform.now() + body]);
       return this.platform.sleep(body);
     };
     this.concurrency = concurrency;
-    this.worker = createJobs({ queues: [queue("work").handle(handle, { concurrency })], log() {} }).worker();
+    this.worker = createJobs({
+      queues: [queue("work").handle(handle, { concurrency, ...options })],
+      log() {},
+    }).worker();
   }
 
   /** Adds jobs whose times are exponentially distributed. */
@@ -123,6 +126,18 @@ describe("a drain with an ample budget", () => {
     await ofWorker.untilEmpty();
     await drained(ofDrain, ofDrain.worker, { budget: { maxMs: 50_000, maxRequests: 1_000 } });
     expect(ofDrain.busyShareFrom(500)).toBeGreaterThan(ofWorker.busyShareFrom(500) - 0.05);
+  });
+
+  test("claims ahead only if asked, so a cancel finds the next jobs still in the broker", async () => {
+    const world = new DistantQueue(8, {});
+    await world.addUneven(300, 300);
+    const ahead = [];
+    world.broker.fault = ({ claim }) => {
+      const received = world.told("claimed").reduce((sum, { got }) => sum + got, 0);
+      if (claim) ahead.push(received - world.told("finished").length >= 8);
+    };
+    expect(await drained(world, world.worker)).toMatchObject({ acked: 300 });
+    expect(new Set(ahead)).toEqual(new Set([false]));
   });
 
   test("releases no slow jobs", async () => {
