@@ -22,7 +22,7 @@ export interface HttpServer {
 /** Returns the response to a request. */
 export type FetchHandler = (request: Request) => Response | Promise<Response>;
 
-/** The fields that the runtime's own server passes to `fetch` beside a request, such as the caller's address. */
+/** The second argument that the runtime's own server gives `fetch`. It has the caller's address. */
 export const CONNECTIONS: WeakMap<Request, object> = /* @__PURE__ */ new WeakMap();
 
 /**

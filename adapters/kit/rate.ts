@@ -17,8 +17,8 @@ export const KEY_SLACK = PERIOD_FACTOR - 1;
  * cover. So its jobs may come `slackMs` early, and its period is `extraMs` longer. The difference of the two
  * is a margin for the time between a claim and a start.
  *
- * At 50 a second, a job is due every 21.7 ms. A claim that is 60 ms late brings three, and 51 jobs take at least
- * 1,025 ms. Shorter periods would lose too much to this, and lower rates lose little to a round trip.
+ * At 50 a second, a job is due every 21.7 ms. A claim that is 60 ms late brings three, and 51 jobs take
+ * at least 1,025 ms. Shorter periods would lose too much to this, and lower rates gain little from it.
  */
 export const QUICK_KEY = { maxIntervalMs: 100, minPeriodMs: 1_000, slackMs: 60, extraMs: 85 } as const;
 /** Deliveries within this share of a period are counted together. */

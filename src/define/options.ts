@@ -267,7 +267,7 @@ export interface ResolvedOptions {
   /** @internal Called with each queue that the handler enqueues to. */
   readonly warnIfUndeclared?: ((queue: Pick<QueueRef, "name">) => void) | undefined;
   readonly claimAhead: boolean;
-  /** @internal True if drains claim ahead too. They can miss the cancel of such a job, so the user has to ask. */
+  /** @internal True if drains claim ahead too. It is opt-in, because a drain notices cancels late. */
   readonly claimAheadInDrains: boolean;
   readonly renew: boolean;
   readonly batchSize: number;

@@ -152,7 +152,7 @@ export class ClaimSize {
 
   /**
    * True if a batch that is claimed ahead would wait too long for its slots. Slots of even jobs come free
-   * together. With uneven ones that takes about one job's time, and a few quick ones pull the rule's average down.
+   * together. Those of uneven jobs take about one job's time, which a few quick jobs hide in the average.
    */
   #wouldReleaseBatch(averageMs: number, runningForMs: number): boolean {
     const recentMs = (this.#recentWorkMs + runningForMs) / Math.max(1, this.#recentJobs);

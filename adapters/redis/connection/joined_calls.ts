@@ -4,7 +4,7 @@
  * @module
  */
 
-/** Returns a function that passes the items of up to `most` calls to `send`, which returns a result for each. */
+/** Returns a function whose calls share one `send`, up to `most` at a time. Each gets its own result. */
 export function joinCalls<Item, Result>(
   most: number,
   send: (items: readonly Item[]) => Promise<readonly Result[]>,

@@ -41,7 +41,7 @@ export async function emptyContext(marked: InContext = (run) => run()): Promise<
   return (run) => empty.runInAsyncScope(() => new Resource("eddy")).runInAsyncScope(run);
 }
 
-/** Calls `run` in an empty context on workerd and before Bun 1.5, which pass none to a timeout's listeners. */
+/** Calls `run` in a timeout's listener, which has no context on workerd and before Bun 1.5. */
 export function outsideRequests<T>(run: () => T): Promise<T> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(0);
