@@ -85,7 +85,7 @@ async function firstStart(app: App, key?: string): Promise<number> {
 
 async function measure(setup: Setup, backlog: Backlog): Promise<Record<string, number>> {
   const { slots, ms, isUneven, isCall, keys, limits } = backlog;
-  const queues = { work: { handler: "printed", concurrency: slots, limits, claimAhead: true } };
+  const queues = { work: { handler: "printed", concurrency: slots, limits } };
   await using app = await deploy("queues_worker.ts", setup, { queues });
   const length = Number(flags.jobs ?? 4 * slots + ((WARM_UP_MS + measuredMs + 4_000) * slots) / ms);
   const jobs = Array.from({ length }, (_, n) => {

@@ -114,7 +114,7 @@ export interface HandlerOptions {
   readonly onFailure?: QueueRef;
   /**
    * Whether the next claim may be sent while jobs of the last one still run. This hides the network's
-   * latency. Default: true in a worker, and false in a drain, which may start such a job after its cancel.
+   * latency. Default true.
    */
   readonly claimAhead?: boolean;
   /**
@@ -227,7 +227,7 @@ const HANDLER = options({
   keepDone: v.optional(KEEP_DONE),
   keepDead: v.optional(KEEP_DEAD),
   onFailure: v.optional(FAILURE_QUEUE),
-  claimAhead: v.optional(flag),
+  claimAhead: v.optional(flag, true),
   renew: v.optional(flag, true),
 });
 
@@ -267,8 +267,6 @@ export interface ResolvedOptions {
   /** @internal Called with each queue that the handler enqueues to. */
   readonly warnIfUndeclared?: ((queue: Pick<QueueRef, "name">) => void) | undefined;
   readonly claimAhead: boolean;
-  /** @internal True if drains claim ahead too. It is opt-in, because a drain notices cancels late. */
-  readonly claimAheadInDrains: boolean;
   readonly renew: boolean;
   readonly batchSize: number;
   /** How long a batch waits for more jobs, in milliseconds. */
@@ -327,8 +325,7 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     keepDone: given.keepDone,
     ...(given.keepDead && { keepDead: given.keepDead }),
     ...(given.onFailure && { onFailure: given.onFailure }),
-    claimAhead: (given.claimAhead ?? true) && !startsAtOnce && !isLimited,
-    claimAheadInDrains: given.claimAhead === true,
+    claimAhead: given.claimAhead && !startsAtOnce && !isLimited,
     renew,
     batchSize,
     batchWaitMs,

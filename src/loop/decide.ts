@@ -12,6 +12,7 @@ import { limitsRunning } from "../port/rules.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
 import { canEndIsolation, isOnlyHeldJob, owesTimeSlice, timeSlicesEndAt } from "./last_chances.ts";
 import { ABORT_SHARE, claimWaitMs, LATE_RENEWAL_SHARE } from "./lease_times.ts";
+import type { LoopOptions } from "./options.ts";
 import { MAX_WAIT_FOR_SLOT_MS } from "./prefetch.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Claim, HandlerCall, HeldJob, Lease, Request } from "./records.ts";
@@ -35,6 +36,8 @@ export type Action<Call = never> =
   | { readonly kind: "start"; readonly jobs: readonly HeldJob[] }
   /** Send the verdicts that can leave, and a claim if there is one. `exchange` renews leases too. */
   | { readonly kind: "send"; readonly claim?: PlannedClaim }
+  /** Make the renewal of a lease due if its jobs still wait. The reply names the cancelled ones. */
+  | { readonly kind: "pollForCancels"; readonly lease: Lease }
   /** Renew the leases that are due, and nothing else. */
   | { readonly kind: "renew" }
   /** The drain has no request left for its verdicts. */
@@ -135,11 +138,12 @@ function planOverdue<Call extends HandlerCall>(
   let next = NEVER;
   for (const lease of queue.leases) {
     if (lease.deadline <= now) return { kind: "loseLease", lease };
+    if (lease.cancelPollAt <= now) return { kind: "pollForCancels", lease };
     // Once verdicts for all of its jobs are in flight, a lease is about to end. It needs no renewal.
     const dueAt = lease.settlingJobs < lease.openJobs ? lease.renewAt : NEVER;
     const renewAt = Math.max(dueAt, lease.sentAt + limits.leaseMs * lateShare);
     if (renewAt <= now && !canRenew) return planOutOfRequests(queue, lease);
-    next = Math.min(next, lease.deadline, renewAt);
+    next = Math.min(next, lease.deadline, renewAt, lease.cancelPollAt);
   }
   if (next <= now) {
     // Where the request can carry verdicts too, it does: they may end the lease.
@@ -210,13 +214,15 @@ function planStuckRelease(queue: QueueState, now: number): Action | undefined {
   return { kind: "release", jobs, areStuck: true };
 }
 
-/** Returns when the first job without a slot has waited too long. A fixed `prefetch` lets jobs wait. */
+/** Returns when the first job without a slot has waited too long. */
 function slotWaitEndsAt({ waiting, options, freeSlots }: QueueState): number {
-  // A handler of batches claims one by default, and the next one ahead.
-  const isEstimated =
-    options.prefetch === "auto" || (options.batchSize > 1 && options.prefetch === options.batchSize);
-  const first = isEstimated ? waiting[freeSlots * options.batchSize] : undefined;
+  const first = hasFixedPrefetch(options) ? undefined : waiting[freeSlots * options.batchSize];
   return first === undefined ? NEVER : first.lease.receivedAt + MAX_WAIT_FOR_SLOT_MS;
+}
+
+/** True if claimed jobs wait for a slot however long that takes. One batch is only the default of batches. */
+function hasFixedPrefetch({ prefetch, batchSize }: LoopOptions): boolean {
+  return prefetch !== "auto" && !(batchSize > 1 && prefetch === batchSize);
 }
 
 /** Starts the next jobs. If a drain's budget has no room for them, it takes no more jobs of the queue. */
@@ -270,11 +276,8 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
   if (queue.lackedSlots && mayOvertakeVerdicts(queue)) return NEVER;
   if (worker.isolatedQueues.length > 0 && now >= queue.timeSliceEndsAt)
     return worker.isolatedQueues[0] === queue && worker.holdsNoLease ? timeSlicesEndAt(worker) : NEVER;
-  if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
-    if (queue.lackedSlots) return NEVER;
-    const inMs = queue.claimSize.claimAheadInMs(waiting.length, queue.calls.size, queue.totalRunningMs(now));
-    return inMs === undefined || claimsOnlyForFreeSlots(queue, now) ? NEVER : now + inMs;
-  }
+  if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now)))
+    return claimAheadAt(queue, now);
   // Verdicts are about to be sent, and one request can do both.
   const comesLater = queue.deferredClaimAt !== NEVER && !queue.wasEmpty;
   if (queue.can.exchange && !comesLater && verdictsDueAt(queue) <= now) return AT_ONCE;
@@ -285,10 +288,18 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
   return Math.min(pollAt, queue.retryAt, lateAt);
 }
 
-/** True for a drain that was not asked to claim ahead, or might not get to further jobs. */
+/** Returns when to claim for the slots that are still busy. */
+function claimAheadAt(queue: QueueState, now: number): number {
+  const { claimSize, waiting, calls } = queue;
+  if (queue.lackedSlots) return NEVER;
+  const inMs = claimSize.claimAheadInMs(waiting.length, calls.size, queue.totalRunningMs(now));
+  return inMs === undefined || claimsOnlyForFreeSlots(queue, now) ? NEVER : now + inMs;
+}
+
+/** True for a drain that might not get to further jobs, or would keep them waiting behind a slow one. */
 function claimsOnlyForFreeSlots(queue: QueueState, now: number): boolean {
   const { budget } = queue.worker;
-  return budget !== undefined && !(queue.options.claimAheadInDrains && budget.isAmple(queue, now));
+  return budget !== undefined && (hasFixedPrefetch(queue.options) || !budget.isAmple(queue, now));
 }
 
 /** True if a claim could reach the broker before the verdicts, and so take newer jobs than those released. */
@@ -316,8 +327,9 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   const held = queue.heldCount - leaving.length;
   const heldBytes = leaving.reduce((sum, { delivery }) => sum - delivery.body.length, queue.heldBytes);
   if (held > 0 && heldBytes >= queue.maxBytes) return undefined;
-  // Without a free slot, the claim is for the time when the running handlers have ended.
-  const free = isForLastChance ? 1 : queue.freeSlots || queue.options.concurrency;
+  // A claim ahead is for the time when the running handlers have ended.
+  const isAhead = queue.freeSlots === 0 || (queue.calls.size > 0 && claimAheadAt(queue, now) <= now);
+  const free = isForLastChance ? 1 : isAhead ? queue.options.concurrency : queue.freeSlots;
   const slots = budget?.slotsToFill(queue, free, now) ?? free;
   if (slots === 0) return undefined;
   // One slow job would shrink the claims to one job. A drain has too few requests to let them grow again.
@@ -341,7 +353,7 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   const jobsPerSecond = paceAfterClaim(queue, max, slots, now);
   return {
     kind: "send",
-    claim: { max, maxBytes, slots, waitMs, jobsPerSecond, isWaiting: waitMs > 0, isResent: false },
+    claim: { max, maxBytes, slots, isAhead, waitMs, jobsPerSecond, isWaiting: waitMs > 0, isResent: false },
   };
 }
 

@@ -17,6 +17,9 @@ export const LATE_RENEWAL_SHARE = 3 / 4;
 export const ABORT_SHARE = 0.85;
 export const RELEASE_SHARE = 0.9;
 
+/** The time between two renewals that only ask for cancels, in milliseconds. Each costs commands. */
+export const CANCEL_POLL_GAP_MS = 250;
+
 /** How long after a failed renewal the next one is sent, in milliseconds. */
 const RENEWAL_RETRY_MS = 1_000;
 

@@ -8,8 +8,6 @@ import type { ClaimOptions, ClaimSize } from "./claim_size.ts";
 
 /** The options of a queue that the loop needs. Times are in milliseconds. */
 export interface LoopOptions extends ClaimOptions {
-  /** True if a drain may claim ahead too, while its budget is ample. */
-  readonly claimAheadInDrains?: boolean;
   /** The most jobs of one handler call, and how long a worker waits for that many. */
   readonly batchSize: number;
   readonly batchWaitMs: number;

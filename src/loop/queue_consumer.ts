@@ -116,6 +116,9 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
       case "send":
         this.#sendVerdictsAndClaim(action.claim, now);
         break;
+      case "pollForCancels":
+        state.pollForCancels(action.lease, now);
+        break;
       case "renew":
         this.#send({ renew: takeRenewals(state, now, false) }, now);
         break;
@@ -377,6 +380,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
 
     if (got > 0 && state.waiting.length === 0) state.beginBatchWait(now);
     const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, now, traits) : [];
+    if (claim.isAhead && state.worker.isDrain && jobs[0]) state.planCancelPoll(jobs[0].lease, now);
     if (this.#runner.admit === undefined) for (const job of jobs) state.addWaiting(job);
     const againInMs = this.#runner.admit?.(jobs, reply, now) ?? NEVER;
     requestIsolation(state, got);

@@ -20,7 +20,13 @@ import { WaitClock } from "../util/wait_clock.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
 import type { Interruption, RequestKind } from "./budget/questions.ts";
 import type { ClaimSize } from "./claim_size.ts";
-import { leaseDeadline, leaseMarginMs, renewalDueAt, renewalRetryAt } from "./lease_times.ts";
+import {
+  CANCEL_POLL_GAP_MS,
+  leaseDeadline,
+  leaseMarginMs,
+  renewalDueAt,
+  renewalRetryAt,
+} from "./lease_times.ts";
 import type { LoopOptions, QueueStateOptions } from "./options.ts";
 import {
   type Claim,
@@ -352,6 +358,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
       sentAt,
       renewAt: this.options.renew ? renewalDueAt(sentAt, leaseMs) : NEVER,
       isRenewing: false,
+      cancelPollAt: NEVER,
       mustRenewAgain: false,
       mayBeExpired: false,
       isLost: false,
@@ -576,6 +583,20 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
       }
     }
     return jobs.length > 0;
+  }
+
+  /** Plans a lease's next poll for cancels. A drain learns of them only from renewals. */
+  planCancelPoll(lease: Lease, now: number): void {
+    lease.cancelPollAt = now + CANCEL_POLL_GAP_MS;
+    this.noteDeadline(lease.cancelPollAt);
+  }
+
+  /** Renews a lease now if some of its jobs still wait for a slot, so that no cancelled one starts. */
+  pollForCancels(lease: Lease, now: number): void {
+    lease.cancelPollAt = NEVER;
+    if (!this.waiting.some((job) => job.lease === lease)) return;
+    if (!lease.isRenewing) lease.renewAt = now;
+    this.planCancelPoll(lease, now);
   }
 
   /** Call when a renewal failed. It is repeated if it can still succeed. */

@@ -25,6 +25,8 @@ export interface Lease {
   /** When to renew it. Never while a renewal is in flight. */
   renewAt: number;
   isRenewing: boolean;
+  /** When a drain next asks whether the jobs that it has claimed ahead were cancelled. */
+  cancelPollAt: number;
   /** True if a renewal is in flight whose reply may miss a job that was cancelled. */
   mustRenewAgain: boolean;
   /**
@@ -167,6 +169,8 @@ export interface Claim {
   readonly maxBytes: number;
   /** The slots that it is to fill. */
   readonly slots: number;
+  /** True if some of them are still busy. */
+  readonly isAhead: boolean;
   /** How long the broker may wait for a first job. */
   readonly waitMs: number;
   readonly jobsPerSecond: number;

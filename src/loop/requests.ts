@@ -4,7 +4,7 @@
  * @module
  */
 
-import { isWorthRenewing } from "./lease_times.ts";
+import { CANCEL_POLL_GAP_MS, isWorthRenewing } from "./lease_times.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Claim, HeldJob, Request } from "./records.ts";
 import { type Lease, type OutgoingSave, type OutgoingVerdict, verdictSize } from "./records.ts";
@@ -14,8 +14,6 @@ import { AT_ONCE, NEVER } from "./times.ts";
 const MAX_VERDICTS = 1_000;
 /** The most characters of results, new jobs and saved texts in one request. A single job may have more. */
 const MAX_PAYLOAD_SIZE = 500_000;
-/** The shortest time between two renewals that travel with saves, in milliseconds. Each costs commands. */
-const CANCEL_POLL_GAP_MS = 250;
 
 const NO_SAVES: readonly OutgoingSave[] = [];
 

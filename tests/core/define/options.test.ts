@@ -44,7 +44,6 @@ describe("the default options", () => {
       pollMaxMs: 5_000,
       safetyPollMs: 40_000,
       claimAhead: true,
-      claimAheadInDrains: false,
       renew: true,
       batchSize: 1,
       batchWaitMs: 0,

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { drain } from "../../../src/worker/drain/drain.ts";
 import { uneven } from "../../hosts/busy/call_figures.ts";
 import { drained } from "../../support/draining.ts";
 import { expectNoOverlap, noStrayRejections, World } from "../../support/world.ts";
@@ -71,18 +72,18 @@ describe("claiming ahead", () => {
 /** A queue 50 ms away. Its jobs take as many milliseconds as their bodies say. */
 class DistantQueue extends World {
   spans = [];
+  startedIds = [];
 
-  constructor(concurrency, options = { claimAhead: true }) {
-    super({ roundTripMs: 50 });
-    const handle = ({ body }) => {
+  constructor(concurrency, options = {}, link = {}) {
+    super({ roundTripMs: 50, ...link });
+    const handle = ({ id, body }) => {
+      this.startedIds.push(id);
       this.spans.push([this.platform.now(), this.platform.now() + body]);
       return this.platform.sleep(body);
     };
     this.concurrency = concurrency;
-    this.worker = createJobs({
-      queues: [queue("work").handle(handle, { concurrency, ...options })],
-      log() {},
-    }).worker();
+    const work = queue("work").handle(handle, { concurrency, ...options });
+    this.worker = createJobs({ queues: [work], log() {} }).worker();
   }
 
   /** Adds jobs whose times are exponentially distributed. */
@@ -128,16 +129,44 @@ describe("a drain with an ample budget", () => {
     expect(ofDrain.busyShareFrom(500)).toBeGreaterThan(ofWorker.busyShareFrom(500) - 0.05);
   });
 
-  test("claims ahead only if asked, so a cancel finds the next jobs still in the broker", async () => {
-    const world = new DistantQueue(8, {});
+  test("claims ahead although each claim finds a further slot free", async () => {
+    const world = new DistantQueue(50, {}, { roundTripMs: 100 });
+    await world.addUneven(1_500, 400);
+    await drained(world, world.worker);
+    expect(world.busyShareFrom(200)).toBeGreaterThan(0.95);
+  });
+
+  test.each([true, false])("starts no waiting job after its cancel (exchange: %j)", async (exchange) => {
+    const world = new DistantQueue(8, {}, { exchange });
+    await world.add(24, { body: "300" });
+    await world.add(8, { body: "1000" });
+    await world.add(16, { body: "300" });
+    const draining = drain(world.worker, { broker: world.broker, platform: world.platform });
+    await world.until(() => world.startedIds.includes("job31"));
+    await world.platform.pass(450);
+    expect(await (await world.engineQueue()).cancel("job34")).toBe("held");
+    expect(await world.platform.run(draining)).toMatchObject({ acked: 47 });
+    expect(world.startedIds).not.toContain("job34");
+  });
+
+  test("renews no lease whose jobs have started", async () => {
+    const world = new DistantQueue(8);
+    await world.add(200, { body: "600" });
+    await drained(world, world.worker);
+    expect(world.busyShareFrom(50)).toBeGreaterThan(0.95);
+    expect(world.told("renewed")).toEqual([]);
+  });
+
+  test("keeps no job behind a slow one with a number as prefetch", async () => {
+    const world = new DistantQueue(8, { prefetch: 1 });
     await world.addUneven(300, 300);
-    const ahead = [];
+    const inHand = [];
     world.broker.fault = ({ claim }) => {
       const received = world.told("claimed").reduce((sum, { got }) => sum + got, 0);
-      if (claim) ahead.push(received - world.told("finished").length >= 8);
+      if (claim) inHand.push(received - world.told("finished").length + claim.max);
     };
     expect(await drained(world, world.worker)).toMatchObject({ acked: 300 });
-    expect(new Set(ahead)).toEqual(new Set([false]));
+    expect(Math.max(...inHand)).toBe(8);
   });
 
   test("releases no slow jobs", async () => {

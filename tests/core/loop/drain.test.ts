@@ -115,7 +115,7 @@ describe("a drain", () => {
         if (asked.claim !== undefined && received > world.told("finished").length) ahead += 1;
         return undefined;
       };
-      await drained(world, define(world.takes(5), { claimAhead: true }), { budget });
+      await drained(world, define(world.takes(5)), { budget });
       expect(ahead).toBe(0);
     },
   );

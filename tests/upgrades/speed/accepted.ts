@@ -18,5 +18,11 @@ export const ACCEPTED: Readonly<Record<string, readonly AcceptedLosses[]>> = {
       factor: 1.2,
       losses: ["seed 14, worker, local: requests"],
     },
+    {
+      reason:
+        "Claiming ahead shifts the order of starts. So the clients of 4 of 340 jobs time out, instead of 2",
+      factor: 2,
+      losses: ["seed 32, lasting, chains: failed"],
+    },
   ],
 };
