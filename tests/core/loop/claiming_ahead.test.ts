@@ -130,8 +130,9 @@ describe("a drain with an ample budget", () => {
   });
 
   test("claims ahead although each claim finds a further slot free", async () => {
-    const world = new DistantQueue(50, {}, { roundTripMs: 100 });
-    await world.addUneven(1_500, 400);
+    const world = new DistantQueue(50);
+    for (let n = 0; n < 1_000; n++)
+      await world.add(1, { body: `${Math.ceil(75 + 150 * uneven(n + 1, 1, 0))}` });
     await drained(world, world.worker);
     expect(world.busyShareFrom(200)).toBeGreaterThan(0.95);
   });
