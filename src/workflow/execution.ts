@@ -50,9 +50,11 @@ import {
   goingOn,
   OUTSIDE_STEPS,
   type RunState,
+  retrying,
   setStatus,
   suspended,
   waiting,
+  waitsOf,
 } from "./suspension.ts";
 import { unreadable } from "./unreadable.ts";
 
@@ -489,11 +491,14 @@ export class Execution implements RunEngine {
         if (this.#interruption && this.#attempts.running.size === 0) return false;
         await this.#wait(Math.min(command.until, lookups.dueAt));
         break;
-      case "suspend":
+      case "suspend": {
         if (this.#replay.hasReturned && !journal.hasReturned) journal.add({ type: "return", at });
-        this.#ending = goingOn((run) => waiting(run, command.until));
+        const verdict = (run: RunState): Verdict => waiting(run, command.until);
+        const isRetry = waitsOf(journal, false)[0]?.kind === "retry";
+        this.#ending = isRetry ? retrying(journal, verdict) : goingOn(verdict);
         this.#isAsleep = true;
         break;
+      }
       case "block":
         await this.#stall(command.reason, command.until);
         break;

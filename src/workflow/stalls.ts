@@ -12,9 +12,9 @@ import type { Replay } from "./replay.ts";
 import {
   blocked,
   type Conclusion,
-  goingOn,
   OUTSIDE_STEPS,
   type RunState,
+  retrying,
   suspended,
   waiting,
 } from "./suspension.ts";
@@ -47,7 +47,8 @@ export function stalled(
     journal.add({ type: "retry", at: now, error, until: now + retryInMs });
   }
   const retryAt = journal.retries.at(-1)?.until ?? 0;
-  if (failedRead || retryAt > now) return goingOn((last) => waiting(last, Math.min(until, retryAt)));
+  if (failedRead || retryAt > now)
+    return retrying(journal, (last) => waiting(last, Math.min(until, retryAt)));
   if (hasBrokenRule || reason === STUCK_RUN_REASON) text.set({ brokenBy: hashOfCode(workflow) });
   return blocked(
     run,

@@ -14,7 +14,7 @@ const range = (length) => Array.from({ length }, (_, n) => n);
 
 const BROKERS = { Redis: () => startRedisOverHttp(), NATS: STORES.nats };
 
-describe.each(Object.entries(BROKERS))("%s", (name, start) => {
+describe.each(Object.entries(BROKERS))("%s", (_, start) => {
   let server = null;
   const apps = [];
   beforeAll(async () => {
@@ -138,24 +138,6 @@ describe.each(Object.entries(BROKERS))("%s", (name, start) => {
       await until("all have run", () => seen.length === 30);
       if (ordered) expect(seen).toEqual(range(30));
       else expect(seen.indexOf(29)).toBeGreaterThan(0);
-    });
-
-    test("a retry under strict order waits for its key's rate only on NATS", async () => {
-      const seen = [];
-      const work = queue("paced").handle(
-        (job) => {
-          seen.push(job.body);
-          if (job.attempt === 1) job.retry({ delay: 0 });
-        },
-        { limits: { perKey: { ordered: true, rate: { jobs: 1, per: "1h" } } } },
-      );
-      const jobs = app(work);
-      await jobs.drain();
-      for (const body of ["first", "second"]) await jobs.enqueue(work, body, { key: "k" });
-      const expected = name === "NATS" ? ["first"] : ["first", "first"];
-      await until("the first job has run", () => jobs.drain().then(() => seen.length >= expected.length));
-      await jobs.drain();
-      expect(seen).toEqual(expected);
     });
   });
 

@@ -398,14 +398,14 @@ describe("a success after a lost lease", () => {
 
 describe("a timed-out handler that ignored its signal", () => {
   /** Returns a handler whose first attempt takes three seconds, and when its attempts began. */
-  function overrunning(scene: Scene, backoffMs: number) {
+  function overrunning(scene: Scene, backoffMs: number, more = {}) {
     const starts: number[] = [];
     const handler = work.handle(
       async (job) => {
         starts.push(scene.platform.now());
         if (job.attempt === 1) await scene.platform.sleep(3_000);
       },
-      { timeoutMs: 300, leaseMs: 15_000, backoff: () => backoffMs },
+      { timeoutMs: 300, leaseMs: 15_000, backoff: () => backoffMs, ...more },
     );
     return { handler, gap: () => (starts[1] as number) - (starts[0] as number) };
   }
@@ -420,6 +420,15 @@ describe("a timed-out handler that ignored its signal", () => {
     const { handler, gap } = overrunning(scene, backoffMs);
     await scene.work(handler, 30_000);
     expect(gap()).toBeWithin(gapMs, gapMs + 200);
+  });
+
+  test("is retried no sooner than its key's rate allows under strict order", async () => {
+    const scene = new Scene();
+    await scene.add({ key: "k" });
+    const perKey = { ordered: true, rate: { jobs: 1, perMs: 8_000 } };
+    const { handler, gap } = overrunning(scene, 10, { limits: { perKey } });
+    await scene.work(handler, 30_000);
+    expect(gap()).toBeWithin(8_000, 8_200);
   });
 
   test("is retried after its lease if the broker cannot bring the job forward", async () => {

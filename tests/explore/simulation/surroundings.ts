@@ -47,9 +47,11 @@ export function surroundingsOf(
       for (const { leaseMs } of queues) needed += KEPT_REQUESTS + Math.ceil((3 * leftMs) / leaseMs);
       return member.maxRequests - sent() - machine.fetches > (plan.isSocket ? 0 : needed) + KEPT_REQUESTS;
     },
-    maxRetryMs({ backoffMs }, job) {
+    maxRetryMs({ backoffMs, rules }, job) {
       const { does } = world.planOf(bodyOf(job));
-      return Math.max(4 * backoffMs, does.kind === "retries" ? (does.delayMs ?? 0) : 0);
+      const { ordered, rate } = rules?.perKey ?? {};
+      const intervalMs = ordered && rate && job.key !== undefined ? rate.perMs / rate.jobs : 0;
+      return Math.max(intervalMs, 4 * backoffMs, does.kind === "retries" ? (does.delayMs ?? 0) : 0);
     },
     hasSteps: ({ body }) => world.planOf(body as SimBody).does.kind === "steps",
     fitsOneDrain: (queue, job) => fitsOneDrain(plan, queue, world.planOf(bodyOf(job)).does),

@@ -95,6 +95,12 @@ export class OpenWaits {
     return wait?.kind === "sleep" || wait?.kind === "retry" ? (wait.until as number) : Infinity;
   }
 
+  /** True if the earliest timer of these waits is the backoff of a step. */
+  isRetryNext(keys: readonly string[]): boolean {
+    const first = keys.reduce((at, key) => Math.min(at, this.timerOf(key)), Infinity);
+    return keys.some((key) => this.#waits.get(key)?.kind === "retry" && this.timerOf(key) === first);
+  }
+
   /** Returns when a wait for a signal, or for a child that has started, times out. */
   timeoutOf(key: string): number {
     const isTimeout = !this.#starting.has(key) && this.timerOf(key) === Infinity;

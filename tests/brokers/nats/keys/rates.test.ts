@@ -50,12 +50,25 @@ describe.each([...sized(["newest"], ["2.9", "newest"])])("nats-server %s", (vers
     };
   }
 
-  test.each([false, true])("a retry waits for the rate, with ordered: %p", async (ordered) => {
-    const { ran, enqueue, cronsUntil } = scene((job) => job.attempt === 1 && job.retry({ delay: 0 }));
+  const retryOnce = (job) => job.attempt === 1 && job.retry({ delay: 0 });
+
+  test("a retry waits for the rate", async () => {
+    const { ran, enqueue, cronsUntil } = scene(retryOnce);
     await enqueue("a1");
-    await cronsUntil({ rate, ordered }, 0, 1);
+    await cronsUntil({ rate }, 0, 1);
     expect(ran).toEqual(["a1"]);
-    await cronsUntil({ ordered }, 0, 0);
+    await cronsUntil({}, 0, 0);
+    expect(ran).toEqual(["a1", "a1"]);
+  });
+
+  test("a retry under strict order waits for its key's own rate", async () => {
+    const { calls, jobs, ran, enqueue, cronsUntil } = scene(retryOnce);
+    await jobs.limitKey(calls, "a", { rate });
+    await enqueue("a1");
+    await cronsUntil({ ordered: true }, 0, 1);
+    expect(ran).toEqual(["a1"]);
+    await jobs.limitKey(calls, "a", undefined);
+    await cronsUntil({ ordered: true }, 0, 0);
     expect(ran).toEqual(["a1", "a1"]);
   });
 
