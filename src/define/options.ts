@@ -192,10 +192,10 @@ export const LIMITS = options({
   rate: v.optional(RATE),
   perKey: v.optional(PER_KEY),
 });
-const BACKOFF = options({
-  baseMs: v.optional(milliseconds(0), 1_000),
-  maxMs: v.optional(milliseconds(0)),
-});
+const BACKOFF = options(
+  { baseMs: v.optional(milliseconds(0), 1_000), maxMs: v.optional(milliseconds(0)) },
+  ', or a function such as () => "60s"',
+);
 const BACKOFF_OR_FUNCTION = v.lazy((value) =>
   typeof value === "function" ? callable<BackoffFunction>() : BACKOFF,
 );

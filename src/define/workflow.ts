@@ -20,7 +20,10 @@ export interface WorkflowOptions
   readonly concurrency?: number;
   /** The attempts of each step. Default 16. */
   readonly maxAttempts?: number;
-  /** The delays between attempts. Default: they double from a second to ten minutes, over an hour in all. */
+  /**
+   * The delays between attempts. Default: they double from a second to ten minutes, over an hour in all.
+   * With `base` or `max`, each is a random share of such a delay, so a step gives up in about half the time.
+   */
   readonly backoff?: RunStepOptions["backoff"];
   /** The longest time of one attempt of a step. Default ten minutes. */
   readonly timeout?: Duration;

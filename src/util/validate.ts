@@ -126,9 +126,14 @@ function words(...all: string[]): string {
 
 type Fields<Entries extends v.ObjectEntries> = v.InferInput<v.StrictObjectSchema<Entries, undefined>>;
 
-/** A schema for an object that has only these fields. Misspelt options would otherwise be ignored. */
+/**
+ * A schema for an object that has only these fields. Misspelt options would otherwise be ignored.
+ *
+ * @param otherForm ends the message for a value that is no object.
+ */
 export function options<const Entries extends v.ObjectEntries>(
   entries: Entries,
+  otherForm = "",
 ): v.GenericSchema<Fields<Entries>, v.InferOutput<v.StrictObjectSchema<Entries, undefined>>> {
   const names = Object.keys(entries);
   const fields = v.strictObject(entries, ({ expected, input, path }) => {
@@ -137,7 +142,7 @@ export function options<const Entries extends v.ObjectEntries>(
     if (key === undefined) return "an object";
     return String((entries[String(key)] as { message?: unknown }).message ?? "a value, such as null");
   });
-  return v.pipe(v.custom<Fields<Entries>>(isRecord, anObjectOf(names)), fields);
+  return v.pipe(v.custom<Fields<Entries>>(isRecord, anObjectOf(names) + otherForm), fields);
 }
 
 function anObjectOf(fields: readonly string[]): string {

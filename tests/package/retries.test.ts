@@ -51,8 +51,8 @@ function spanOfHandler(options: string) {
   );
 }
 
-function spanOfStep() {
-  const { steps } = queue("any").workflow(async () => {}).workflow;
+function spanOfStep(options = {}) {
+  const { steps } = queue("any").workflow(async () => {}, options).workflow;
   return spanOf(steps.maxAttempts, (attempt, random) =>
     backoffMs(steps, undefined, { random: () => random }, { attempt }),
   );
@@ -83,6 +83,15 @@ test("the settings last as long as their comments say", () => {
   expect(spanOfHandler(FOR_AN_HOUR).least).toBeGreaterThan(HOUR_MS);
   expect(spanOfStep().least).toBeGreaterThan(HOUR_MS);
   expect(spanOfHandler(FOR_A_DAY).least).toBeGreaterThan(24 * HOUR_MS);
+});
+
+test("a workflow's own backoff shortens its retries as the manual says", () => {
+  const [usual, own] = [{}, { backoff: { max: "15m" } }].map((one) =>
+    Math.round(spanOfStep(one).usual / 60_000),
+  );
+  expect(pageAt("docs/reference/runs.md").text).toContain(
+    `for ${usual} minutes by default, but for ${own} with \`backoff: { max: "15m" }\``,
+  );
 });
 
 test("each handler of the guide, the recipes and the templates has one of those settings", () => {
@@ -127,6 +136,22 @@ describe("a service is away", () => {
   test.each(["20s", "45m"])("for %s, and the jobs of the README's example succeed", async (outage) => {
     const [{ handler }] = example.worker().queues;
     expect(await statesAfter(outage, handler.options)).toEqual(Array(20).fill("done"));
+  });
+
+  // The old queue's last attempt comes soon after the outage.
+  test.each([
+    ["BullMQ", "(attempt) => 5000 * 2 ** (attempt - 1)", 8, "10m"],
+    ["Cloudflare Queues", '() => "60s"', 4, "150s"],
+    ["JetStream", '(attempt) => (attempt === 1 ? "5s" : "30s")', 12, "270s"],
+    ["Deno KV", "(attempt) => delays[attempt - 1]", 3, "10m"],
+  ])("and the backoff for moving from %s outlives it", async (_, code, maxAttempts, outage) => {
+    expect(pageAt("docs/recipes/moving.md").text).toContain(`\`backoff: ${code}\``);
+    const backoff = new Function("delays", `return ${code}`)([60_000, 600_000]);
+    expect(await statesAfter(outage, { maxAttempts, backoff })).toEqual(Array(20).fill("done"));
+  });
+
+  test("for 10m, and jobs with only BullMQ's delay as their base become dead letters", async () => {
+    expect(await statesAfter("10m", { maxAttempts: 8, backoff: { base: "5s" } })).toContain("dead");
   });
 
   test("for 20s, and jobs with the defaults become dead letters", async () => {

@@ -149,6 +149,13 @@ describe("a single option", () => {
     }
   });
 
+  test("the error for a fixed backoff shows the function, also in a workflow", () => {
+    const message =
+      'Invalid backoff "60s" for queue work: expected an object of base, max, or a function such as () => "60s"';
+    expect(() => resolve({ backoff: "60s" })).toThrow(message);
+    expect(() => queue("work").workflow(() => {}, { backoff: "60s" })).toThrow(message);
+  });
+
   test("a misspelt name is reported with the right one", () => {
     for (const [options, message] of [
       [{ concurency: 4 }, 'Unknown option "concurency" for queue work. Did you mean "concurrency"?'],
