@@ -90,6 +90,8 @@ export interface TestWorker extends Pick<Producer, Control> {
    * like `run`, which starts no schedules.
    */
   pass(duration: Duration): Promise<TestResult[]>;
+  /** Returns the time on the test's clock, in Unix milliseconds: real time, plus all that was skipped. */
+  now(): number;
 }
 
 /** Returns what the worker's jobs wait for, or undefined if one of them would go on as time passes. */
@@ -256,6 +258,7 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
         );
       return producer.result(queue, id);
     },
+    now: () => Math.floor(platform.wallNow()),
     async run() {
       if (worker.schedules) await removeSchedules();
       await runUntil(Number.POSITIVE_INFINITY, {
