@@ -95,6 +95,16 @@ describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) 
     },
   );
 
+  test("a run keeps its id for as long as keepDone says, also past a shorter window", async () => {
+    const runs = queue(nats.name(), { dedupeWindow: 100 }).workflow(asNamed, { keepDone: { for: "1 day" } });
+    const jobs = keeping(runs);
+    await added(jobs, runs, "done", "failed");
+    await jobs.drain();
+    await Bun.sleep(300);
+    await forgetMessageIds(nats, runs.name);
+    expect(await added(jobs, runs, "done", "failed")).toEqual([]);
+  });
+
   test.each(["before", "after"])(
     "an enqueue that stops %s its record and is repeated late runs once",
     async (when) => {

@@ -138,6 +138,24 @@ test.each([
   expect([effects, await app.counts(orders)]).toEqual([expected, NONE]);
 });
 
+test("under a queue's limit of 1, follow-ups are stored in the order of their jobs", async () => {
+  const sent = [];
+  const mails = queue("mails").handle(({ body }) => void sent.push(body));
+  const options = { keepDone: { for: "1 day" }, limits: { running: 1 } };
+  const syncs = queue("syncs").handle((job) => job.enqueue(mails, job.body), options);
+  const app = appOf(syncs);
+  upstash.fullKey = "eddy:{syncs}:done";
+  await app.enqueue(syncs, 1);
+  // The drain gives up, because the queue waits for room.
+  await app.drain({ budget: { maxTime: "2s" } }).catch(() => {});
+  upstash.fullKey = undefined;
+  await app.enqueue(syncs, 2);
+  await app.drain();
+  await drainLater(app);
+  await appOf(mails).drain();
+  expect(sent).toEqual([1, 2]);
+});
+
 test("under a key's limit of 1, an older result does not replace a newer one", async () => {
   const options = { keepDone: { for: "1 day" }, limits: { perKey: { running: 1 } } };
   const syncs = queue("syncs").handle(({ body }) => body, options);

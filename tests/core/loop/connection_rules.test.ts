@@ -191,6 +191,15 @@ test.each([
   expect(use.aboutToFetch.has(call)).toBe(isExpected);
 });
 
+test("one slow request among quick ones counts at once, and fades slowly", () => {
+  const use = useOf({});
+  const slowestAfter = (ms) => {
+    use.noteResponse({ isOver: true }, ms, NOW);
+    return Math.round(use.slowestMs);
+  };
+  expect([50, 2_050, 50].map(slowestAfter)).toEqual([50, 2_050, 1_850]);
+});
+
 test("a call that only used the broker counts as one without requests", () => {
   const use = useOf({ requestsPerCall: undefined, requestMs: 100 });
   const call = { startedAt: NOW, requests: 1 };

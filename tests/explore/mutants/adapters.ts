@@ -488,4 +488,12 @@ export const ADAPTERS: readonly Mutant[] = [
     replace: "if false and not contains",
     tests: ["tests/brokers/redis/fan_out.test.ts"],
   },
+  {
+    name: "redis-ack-under-a-limit-of-1",
+    loses: "under a queue's limit of 1, results and follow-ups are stored in the order of their jobs",
+    file: "adapters/redis/scripts/delivery/set_aside.ts",
+    search: " or is_ack and rules_of(state).running == 1",
+    replace: "",
+    tests: ["tests/brokers/redis/set_aside.test.ts"],
+  },
 ];

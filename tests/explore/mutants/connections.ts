@@ -77,6 +77,7 @@ export const CONNECTIONS: readonly Mutant[] = [
   ...mutantsOf("connections/use", "loop/connection_rules", [
     ["an unknown call goes on", "this.requestsPerCall === undefined"],
     ["a further request is expected", "Math.round(this.requestsPerCall)", "0"],
+    ["one slow request counts", "Math.max(ms, movingAverage(this.slowestMs", "(movingAverage(this.slowestMs"],
     ["a missing request is quick", "this.requestMs &&= ", ""],
     ["the broker needs none", "this.requestsPerCall >= NEGLIGIBLE_REQUESTS", "call.requests > 0"],
   ]),

@@ -165,4 +165,12 @@ export const NATS: readonly Mutant[] = [
     replace: "workers * stock + earnedBy(backlog, now)",
     tests: ["tests/brokers/nats/keys/stock.test.ts"],
   },
+  {
+    name: "nats-kept-id-of-a-run",
+    loses: "a run keeps its id for the time of keepDone, also past a shorter window",
+    file: "adapters/nats/ids/kept_ids.ts",
+    search: "windowMs > (askedMs ?? 0)",
+    replace: "windowMs > 0",
+    tests: ["tests/brokers/nats/kept_ids.test.ts"],
+  },
 ];
