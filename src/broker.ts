@@ -298,6 +298,13 @@ export interface ClaimReply {
    * @internal
    */
   readonly isCatchingUp?: boolean | undefined;
+  /**
+   * Set if the broker can forget the lease until it has been renewed once. A worker that renews leases sends
+   * the first renewal this many milliseconds after the reply.
+   *
+   * @internal
+   */
+  readonly firstRenewalMs?: number | undefined;
   /** Left out if the queue has no records. `nextDueMs` does not count them. */
   readonly records?: RecordSummary | undefined;
   /** @deprecated Read the queue's `memo` after `open`. Only set for a claim with `recall`. */

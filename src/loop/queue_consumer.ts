@@ -379,7 +379,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     emit(event, deliveries);
 
     if (got > 0 && state.waiting.length === 0) state.beginBatchWait(now);
-    const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, now, traits) : [];
+    const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, now, traits, reply.firstRenewalMs) : [];
     if (claim.isAhead && state.worker.isDrain && jobs[0]) state.planCancelPoll(jobs[0].lease, now);
     if (this.#runner.admit === undefined) for (const job of jobs) state.addWaiting(job);
     const againInMs = this.#runner.admit?.(jobs, reply, now) ?? NEVER;

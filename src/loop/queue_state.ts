@@ -346,6 +346,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     sentAt: number,
     now: number,
     traits?: readonly JobTraits[],
+    firstRenewalMs: number = NEVER,
   ): HeldJob[] {
     const { leaseMs } = this.limits;
     const jobs = deliveries.length;
@@ -356,7 +357,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
       receivedAt: now,
       deadline: leaseDeadline(sentAt, leaseMs),
       sentAt,
-      renewAt: this.options.renew ? renewalDueAt(sentAt, leaseMs) : NEVER,
+      renewAt: this.options.renew ? Math.min(renewalDueAt(sentAt, leaseMs), now + firstRenewalMs) : NEVER,
       isRenewing: false,
       cancelPollAt: NEVER,
       mustRenewAgain: false,

@@ -31,6 +31,8 @@ const NOTHING: ClaimReply = Object.freeze({ deliveries: Object.freeze([]) as rea
  * claim.
  */
 const WAIT_SHARE = 1 / 4;
+/** When a lease that a restart would end is first renewed, in milliseconds. Quicker jobs need no renewal. */
+const EARLY_RENEWAL_MS = 500;
 
 export class NatsClaims {
   readonly #queue: NatsQueueState;
@@ -312,9 +314,22 @@ export class NatsClaims {
     if (messages.length > 0) queue.largestBody = Math.max(...messages.map(({ body }) => body.length));
     const sentAt = messages.reduce((first, message) => Math.min(first, message.sentAt), now);
     const { deliveries } = this.#lease(leaseId, sentAt + queue.leaseMs, messages, now);
-    if (deliveries.length >= max) return { deliveries };
-    if (isCatchingUp) return { deliveries, nextDueMs: 0, isCatchingUp };
-    return { deliveries, nextDueMs: isFull ? 0 : (limitedMs ?? this.#nextDueMs(messages, now)) };
+    const isEarly = messages.some((message) => this.#needsEarlyRenewal(message, now));
+    const reply: ClaimReply = isEarly ? { deliveries, firstRenewalMs: EARLY_RENEWAL_MS } : { deliveries };
+    if (deliveries.length >= max) return reply;
+    if (isCatchingUp) return { ...reply, nextDueMs: 0, isCatchingUp };
+    return { ...reply, nextDueMs: isFull ? 0 : (limitedMs ?? this.#nextDueMs(messages, now)) };
+  }
+
+  /**
+   * After a restart or an election, the server counts an unrenewed lease from when its message was stored.
+   * With a lease of 30 s, a job that has waited for 25 s would come back after 5 s, before the usual renewal
+   * after 10 s. A wait of up to 10 s leaves another 10 s for the restart. A record keeps its job anyway.
+   */
+  #needsEarlyRenewal({ envelope, info }: PulledJob, now: number): boolean {
+    const { clock, leaseMs } = this.#queue;
+    if (envelope.turn !== undefined) return false;
+    return clock.isUnread || clock.latest(now) - storedMs(info) > leaseMs / 3;
   }
 
   #lease(id: string, deadline: number, messages: readonly PulledJob[], now: number): NatsLease {
