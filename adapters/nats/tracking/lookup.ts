@@ -8,6 +8,7 @@ import type { JobState, PeekedJob } from "../../../src/broker.ts";
 import { BrokerError } from "../../kit/core.ts";
 import { type GroupRecord, UNFINISHED } from "../../kit/groups.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import { isOccurrenceId, looksGenerated } from "../ids/generated_ids.ts";
 import { hasKeptId } from "../ids/kept_ids.ts";
 import type { UniqueIds } from "../ids/unique_ids.ts";
 import { hasOwnId, identifyStored, type Location } from "../messages/identity.ts";
@@ -18,15 +19,15 @@ import type { JobEntry, JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
 import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
 
-export const USE_INDEX =
-  "Enqueue such jobs with the NATS option index: true, or ?index=true in the address. For jobs with an id of your own, keepIds is enough";
+export const USE_INDEX = "Enqueue such jobs with the NATS option index: true, or ?index=true in the address";
+export const OR_KEEP_IDS = "For jobs with an id of your own, keepIds is enough";
+const OR_ADD_PREFIX =
+  'This id looks like one that Eddy generates. If it is your own, give such ids a prefix, such as "order:"';
 
 const ALL: readonly JobState[] = [...UNFINISHED, "dead", "done"];
 const FEW_RECORDS = 8;
 /** An older result was not stored during this lookup. */
 const MAX_LOOKUP_MS = 60_000;
-/** The id of a schedule's occurrence. */
-const OCCURRENCE = /@\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 
 type FoundNatsJob = { readonly state: JobState } & (
   | { readonly kind: "tracked"; readonly entry: JobEntry }
@@ -37,7 +38,7 @@ type FoundNatsJob = { readonly state: JobState } & (
 
 /** True for the lookups of `maxDelay` and of a schedule that skips overlaps. Their jobs all have records. */
 function needsNoScan(id: string, states: readonly JobState[]): boolean {
-  return states.join() === (OCCURRENCE.test(id) ? "held,ready,delayed" : "delayed,ready");
+  return states.join() === (isOccurrenceId(id) ? "held,ready,delayed" : "delayed,ready");
 }
 
 export class Lookup {
@@ -161,12 +162,13 @@ export class Lookup {
     const done = isOnlyJob ? kept : await this.#results.find(api, id);
     // An old result, or a job that is done without one, may be an earlier job with this id.
     const isKnown = entries.some(({ value }) => isTracked(value) && value.state !== "done");
-    if (isCertain || index || (done ? await this.#endedWithin(api, done.job, dedupeWindowMs) : isKnown))
+    // Its job would have a record, unless its producer lacked the option.
+    isCertain ||= index || (keepIds && !looksGenerated(id));
+    if (isCertain || (done ? await this.#endedWithin(api, done.job, dedupeWindowMs) : isKnown))
       return done && states.includes("done") ? { kind: "done", state: "done", job: done.job } : undefined;
     const why = `queue ${this.#queue.name} has over ${MAX_SCANNED} jobs or dead letters, which is too many to search`;
-    throw new BrokerError("nats", api.verb, `Cannot look up job ${id}: ${why}. ${USE_INDEX}`, {
-      unchanged: true,
-    });
+    const fix = `${USE_INDEX}. ${keepIds ? OR_ADD_PREFIX : OR_KEEP_IDS}`;
+    throw new BrokerError("nats", api.verb, `Cannot look up job ${id}: ${why}. ${fix}`, { unchanged: true });
   }
 
   /** True if neither stream has a message of this job. */

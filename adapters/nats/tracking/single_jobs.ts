@@ -18,7 +18,7 @@ import { discardDead, makeReady } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { CombinedChanges } from "../state/combined.ts";
 import type { Groups } from "./groups.ts";
-import { type Lookup, USE_INDEX } from "./lookup.ts";
+import { type Lookup, OR_KEEP_IDS, USE_INDEX } from "./lookup.ts";
 import {
   cancelled,
   hasEnded,
@@ -89,7 +89,9 @@ export class NatsSingleJobs {
       return this.cancel(api, id);
     if (found.kind === "plain") {
       if (state !== "dead")
-        throw new NotSupportedError(`Cannot cancel job ${id}: NATS has no record of it. ${USE_INDEX}`);
+        throw new NotSupportedError(
+          `Cannot cancel job ${id}: NATS has no record of it. ${USE_INDEX}. ${OR_KEEP_IDS}`,
+        );
       if (!(await discardDead(queue, api, found.stored))) return this.cancel(api, id, only);
       if (found.entry !== undefined) await queue.store.remove(api, found.entry);
       uid = identifyStored(queue.names, found.stored).uid;
