@@ -9,7 +9,15 @@ export { byteLength } from "../../src/define/body.ts";
 export { SEED_HEADER } from "../../src/define/checked.ts";
 export type { EnqueueOptions, QueueRef } from "../../src/define/enqueue_options.ts";
 export { lostResult } from "../../src/define/result.ts";
-export { type Diagnostics, type Finding, failed, ok, skipped, warning } from "../../src/diagnostics.ts";
+export {
+  type Diagnostics,
+  type Finding,
+  failed,
+  isScratchName,
+  ok,
+  skipped,
+  warning,
+} from "../../src/diagnostics.ts";
 export {
   BrokerError,
   BrokerRefusedError,

@@ -14,16 +14,20 @@ import { MAX_WINDOW_MS } from "../streams/dedupe_window.ts";
 
 const BEFORE_WINDOW = "--";
 
+export const IDS_NOT_KEPT =
+  "A job has an id, but NATS can forget it while the job waits, or in a restart. A duplicate then runs too. Add ?keepIds=true to the NATS URL, or pass keepIds: true to NatsBroker. To accept such duplicates, set it to false";
+
 /**
- * Returns the window of a new job that keeps its id, or else undefined. Eddy's own ids are not kept: a
- * schedule's occurrence comes without a window, and a workflow names a job after its seed.
+ * True if `keepIds` applies to a new job. Eddy's own ids are not kept: a schedule's occurrence comes without
+ * a window, and a workflow names a job after its seed.
  */
-export function windowToKeep(
-  { keepIds }: ResolvedNatsOptions,
-  { job, dedupeWindowMs }: OutgoingJob,
-): number | undefined {
-  const isKept = keepIds && job.dedupe && !job.unique && job.id !== job.headers[SEED_HEADER];
-  return isKept ? dedupeWindowMs : undefined;
+export function hasIdToKeep({ job, dedupeWindowMs }: OutgoingJob): boolean {
+  return job.dedupe && !job.unique && dedupeWindowMs !== undefined && job.id !== job.headers[SEED_HEADER];
+}
+
+/** Returns the window of a new job that keeps its id, or else undefined. */
+export function windowToKeep({ keepIds }: ResolvedNatsOptions, one: OutgoingJob): number | undefined {
+  return keepIds && hasIdToKeep(one) ? one.dedupeWindowMs : undefined;
 }
 
 export function withKeptWindow(uid: string, windowMs: number | undefined): string {
