@@ -13,8 +13,12 @@ setDefaultTimeout(600_000);
 const BROKERS = {
   Redis: async (stack) =>
     stack.adopt(await startRedisOverHttp({}, { token: "dev" }), (redis) => redis.stop()).gateway.url,
-  NATS: async (stack) =>
-    stack.adopt(await startNats({ config: 'authorization { token: "dev" }' }), (nats) => nats.stop()).url,
+  NATS: async (stack) => {
+    const nats = stack.adopt(await startNats({ config: 'authorization { token: "dev" }' }), (one) =>
+      one.stop(),
+    );
+    return `${nats.url}?keepIds=true`;
+  },
 };
 
 describe.each(HOSTS)("%s", (host) => {
@@ -78,6 +82,7 @@ describe.each(HOSTS)("%s", (host) => {
 
     const stats = await shop.run("eddy stats --url http://localhost:8787/jobs");
     expect(stats).toContain("statements");
+    expect(shop.output()).not.toContain("keepIds");
     for (const [path, times] of Object.entries(expected)) expect(shop.calls(path), path).toHaveLength(times);
   });
 });
