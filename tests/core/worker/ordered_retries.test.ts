@@ -77,7 +77,7 @@ test.each([
 
 test("runNow ends the wait, and the key's next job waits longer", async () => {
   const hours = [];
-  const handler = work.handle(() => hours.push(Math.round(app.now() / HOUR_MS)) === 1 && fail(), PACED);
+  const handler = work.handle(() => hours.push(Math.floor(app.now() / HOUR_MS)) === 1 && fail(), PACED);
   const jobs = createJobs({ queues: [handler], log() {} });
   await using app = testJobs(jobs, { now: new Date(0) });
   for (const id of ["a", "b"]) await jobs.enqueue(work, null, { id, key: "k" });
