@@ -60,7 +60,7 @@ const NO_DUPLICATES: readonly boolean[] = [];
 
 const NO_FOLLOW_UPS: readonly FollowUp[] = [];
 
-const ANY_BUT_DONE = ["ready", "delayed", "held", "dead"] as const;
+const ANY_BUT_DONE = ["held", "ready", "delayed", "dead"] as const;
 
 /**
  * One queue and its rules. Each method is one synchronous step and gets the time as an argument.
@@ -358,7 +358,7 @@ export class QueueStore {
   }
 
   runNow(id: string, now: number): JobState | undefined {
-    const job = this.#findIn(["delayed", "dead", "ready", "held"], id, now);
+    const job = this.#findIn(["delayed", ...ANY_BUT_DONE], id, now);
     if (job === undefined) return this.#done.get(id, now) && "done";
     return this.#makeReady(job, now);
   }

@@ -313,8 +313,8 @@ export class SqliteQueue implements BrokerQueue {
         isNews: runJobNow(tables, { state, row }, now),
       }));
     let found = await run(ALL_STATES);
-    // The next job with this id may be delayed already. See `NewJob.unique`.
-    if (found?.state === "held") found = (await run(["delayed"])) ?? found;
+    // Another job with this id may be delayed. See `NewJob.unique`.
+    if (found?.state === "held" || found?.state === "ready") found = (await run(["delayed"])) ?? found;
     if (found?.isNews) this.#announce();
     return found?.state;
   }

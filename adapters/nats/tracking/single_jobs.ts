@@ -133,8 +133,8 @@ export class NatsSingleJobs {
   async runNow(api: JetStreamApi, id: string): Promise<JobState | undefined> {
     const { queue, lookup, records, groups } = this.#deps;
     let found = await lookup.find(api, id);
-    if (found?.kind === "tracked" && found.state === "held" && found.entry.value.unique)
-      found = (await lookup.find(api, id, ["ready", "delayed"])) ?? found;
+    if (found?.kind === "tracked" && found.state !== "delayed" && found.entry.value.unique)
+      found = (await lookup.find(api, id, ["delayed"])) ?? found;
     if (found?.kind === "pending") await groups.send(api, messageForPending(found.group, "runNow"));
     // A job that is due counts as ready. Waking it would let it pass those that came due before it.
     const isParked = found?.state === "delayed" || found?.state === "dead";

@@ -239,7 +239,7 @@ begin
   reply := '"delayed"';
   if _args ? 'onlyDead' then _job := eddy.lock_job(_queue, _args->>'id', '{dead}', _now);
   elsif eddy.change_pending(_queue, _args->>'id', true, _now) then return;
-  else _job := eddy.lock_job(_queue, _args->>'id', '{ready,delayed,held,dead,done}', _now);
+  else _job := eddy.lock_job(_queue, _args->>'id', '{held,ready,delayed,dead,done}', _now);
   end if;
   reply := to_json(eddy.state_of(_job, _now));
   if _job.id is null or _job.state = 'done' then return; end if;
@@ -297,7 +297,7 @@ declare
 begin
   reply := '"delayed"';
   if eddy.change_pending(_queue, _args->>'id', false, _now) then return; end if;
-  _job := eddy.lock_job(_queue, _args->>'id', '{delayed,dead,ready,held,done}', _now);
+  _job := eddy.lock_job(_queue, _args->>'id', '{delayed,held,ready,dead,done}', _now);
   reply := to_json(eddy.state_of(_job, _now));
   if eddy.state_of(_job, _now) in ('delayed', 'dead') then perform eddy.revive(_queue, array[_job.place], _now); end if;
 end $$;

@@ -29,14 +29,20 @@ end
 -- A plain search for this text rules out most jobs, and is faster than reading their ids.
 local field_of_id = '|' .. id .. '|'
 
+-- Several jobs with a unique id can be held. Leases change their order, so this returns the first by place.
 local function held_job()
+  local first
   for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
     for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
       if contains(record, field_of_id) and string.match(record, '${ID_PATTERN}') == id then
-        return {key = lease_key(lease), lease = lease, index = slot, record = record}
+        if not first or record < first.record then
+          first = {key = lease_key(lease), lease = lease, index = slot, record = record}
+        end
+        if not contains(record, field_of_id .. '~') then return first end
       end
     end
   end
+  return first
 end
 
 -- True if no unfinished job holds the id.
@@ -185,6 +191,17 @@ local function seek(command, key)
   return nil, false
 end
 
+-- A retry can wait beside a newer job with its unique id. Like other brokers, this prefers the job that has
+-- waited longer. Returns nil if that one is in another place.
+local function first_waiting(record)
+  local first = marks(record) and try('LINDEX', PREFIX .. 'id:' .. id, 0)
+  if type(first) ~= 'string' or first == record then return record end
+  local due = tonumber(call('ZSCORE', DELAYED, first) or '')
+  local is_ready = not due or due <= now()
+  if is_ready and (deed == 'runNow' or not wants('ready')) then return record end
+  return due and first
+end
+
 local is_one_request = start == 1 and skip == 0
 local route = {{'ZRANGE', DELAYED}}
 if wants('ready') then
@@ -192,9 +209,15 @@ if wants('ready') then
   for level = 2, 0, -1 do route[#route + 1] = {'LRANGE', ready(level)} end
   route[#route + 1] = {'ZRANGE', RETURNED}
 end
-for at = start, (wants('delayed') or wants('ready')) and #route or 0 do
+for at = start, (wants('delayed') or wants('ready')) and #route + 1 or 0 do
+  if not route[at] then break end
   local command, key = unpack(route[at])
   local record, is_read, field, index = seek(command, key)
+  if record and at == 1 and deed ~= 'signal' then
+    record = first_waiting(record)
+    -- The delayed job is still found if the other one is not.
+    if not record then route[#route + 1] = route[1] end
+  end
   if record then
     -- A signal treats delayed and ready jobs alike.
     local due = key == DELAYED and deed ~= 'signal' and tonumber(call('ZSCORE', key, record))
