@@ -28,9 +28,10 @@ import { tagsOf } from "../job/list/entries.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders, triedOf, withoutTries } from "../job/saved.ts";
 import type { JournalEntry } from "../job/saved_run.ts";
+import { current, newest } from "../job/shared_ids.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { encodeSignal, type Signalled, unknownReceiver } from "../job/waits/signal.ts";
-import { current, waitForEnd } from "../job/waits/wait_for_end.ts";
+import { waitForEnd } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
@@ -39,7 +40,7 @@ import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
 import { journalOf, type SavedJournal } from "../workflow/check.ts";
 import {
-  cancelJob,
+  cancelAll,
   deleteJob,
   pauseRun,
   type RestartOptions,
@@ -137,7 +138,7 @@ export class SingleJobs {
   }
 
   async find(queue: QueueName, id: string): Promise<JobDetails | undefined> {
-    const found = await current((states) => this.#find(queue, id, states));
+    const found = await newest((states) => this.#find(queue, id, states));
     return found && wholeDetailsOf(await this.#openQueue(queue), found, isWorkflow(queue));
   }
 
@@ -157,7 +158,7 @@ export class SingleJobs {
   }
 
   async cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
-    return (await this.#control(queue, "cancel", (target) => cancelJob(target, id))).was;
+    return (await this.#control(queue, "cancel", (target) => cancelAll(target, id))).was;
   }
 
   async runNow(queue: QueueName, id: string): Promise<JobState | undefined> {

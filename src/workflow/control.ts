@@ -19,9 +19,9 @@ import { withoutTies } from "../job/groups/headers.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../job/saved.ts";
 import type { Control, ControlAction } from "../job/saved_run.ts";
+import { lastActive } from "../job/shared_ids.ts";
 import { statusOf } from "../job/status.ts";
 import { type Signalled, sendSignal } from "../job/waits/signal.ts";
-import { newest } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
 import { Cancellation, progressOf } from "./cancellation.ts";
@@ -53,6 +53,22 @@ export interface ChangedJob {
 const WAITING: readonly RunStatus[] = ["ready", "sleeping", "waiting", "retrying"];
 /** A call that takes this long may have waited for a failover. */
 const MIN_FAILOVER_MS: number = 1_000;
+/** In this order, NATS looks only at the jobs that it can cancel, and searches no stream. */
+const CANCELLABLE: readonly JobState[] = ["delayed", "ready", "held"];
+
+/** Cancels every unfinished job with this id. Returns the first one, or the one that was running. */
+export async function cancelAll(target: ControlTarget, id: string): Promise<ChangedJob> {
+  const first = await cancelJob(target, id);
+  let { was } = first;
+  // A run stays until a worker has ended it.
+  const wasDeleted = ({ was, run }: ChangedJob): boolean => !run && CANCELLABLE.some((one) => one === was);
+  // Without the lookup, a further cancel would delete a dead letter.
+  for (let last = first; wasDeleted(last) && (await target.queue.find?.(storedId(id), CANCELLABLE)); ) {
+    last = await cancelJob(target, id);
+    if (last.was === "held") was = "held";
+  }
+  return { ...first, was };
+}
 
 /**
  * Deletes a plain job, and asks a run and its descendants to end. A run that has ended stays as it is. In a
@@ -253,7 +269,7 @@ async function findRun(
   { queue, isWorkflow, assertMeant }: ControlTarget,
   id: string,
 ): Promise<FoundRun | undefined> {
-  const job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
+  const job = queue.signal && (await lastActive(async (states) => queue.find?.(storedId(id), states)));
   if (job !== undefined) assertMeant?.(job);
   if (job === undefined || hasJobSteps(job)) return undefined;
   const saved = readSaved(job.saved);

@@ -14,7 +14,7 @@ import type { UniqueIds } from "../ids/unique_ids.ts";
 import { hasOwnId, identifyStored, type Location } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
-import { isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
+import { hasEnded, isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
 import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
@@ -36,9 +36,10 @@ type FoundNatsJob = { readonly state: JobState } & (
   | { readonly kind: "done"; readonly job: PeekedJob }
 );
 
-/** True for the lookups of `maxDelay` and of a schedule that skips overlaps. Their jobs all have records. */
+/** True for the lookups of `maxDelay`, a cancel, and a schedule that skips overlaps. Their jobs have records. */
 function needsNoScan(id: string, states: readonly JobState[]): boolean {
-  return states.join() === (isOccurrenceId(id) ? "held,ready,delayed" : "delayed,ready");
+  const asked = states.join();
+  return asked.startsWith("delayed,ready") || (isOccurrenceId(id) && asked === "held,ready,delayed");
 }
 
 export class Lookup {
@@ -133,7 +134,10 @@ export class Lookup {
       if (entry && isSettling(entry.value)) return { kind: "tracked", state: "held", entry };
     }
     const { index, keepIds } = this.#queue.options;
-    const isOnlyJob = uids.some((uid) => index || !hasOwnId(uid) || (keepIds && hasKeptId(uid)));
+    // While a job with `unique` is in the queue, the others with its id have records too.
+    const isUnique =
+      states.join() !== "dead" && entries.some(({ value }) => value.unique && !hasEnded(value));
+    const isOnlyJob = isUnique || uids.some((uid) => index || !hasOwnId(uid) || (keepIds && hasKeptId(uid)));
     let isCertain = true;
     const scanned = async (scan: Scan, among: readonly JobState[]): Promise<FoundNatsJob | undefined> => {
       if (isOnlyJob || !among.some((state) => states.includes(state))) return undefined;

@@ -15,7 +15,7 @@ import { limitedKeys, limitKey } from "../../../src/job/key_limits.ts";
 import { endsKey } from "../../../src/job/list/types.ts";
 import { offered } from "../../../src/job/offered.ts";
 import { pausedKeys, pauseKey, resumeKey } from "../../../src/job/paused_keys/changes.ts";
-import { current } from "../../../src/job/waits/wait_for_end.ts";
+import { current } from "../../../src/job/shared_ids.ts";
 import { storedId } from "../../../src/names.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { actOnPage } from "../../../src/producer/bulk.ts";

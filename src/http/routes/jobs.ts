@@ -10,7 +10,7 @@ import * as v from "valibot";
 import { isJobId, type PeekedJob } from "../../broker.ts";
 import { shownResult } from "../../define/shown_value.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
-import { current } from "../../job/waits/wait_for_end.ts";
+import { current } from "../../job/shared_ids.ts";
 import { storedId } from "../../names.ts";
 import type { Producer } from "../../producer/producer.ts";
 import { cancelOrRefuse } from "../../producer/refusals.ts";

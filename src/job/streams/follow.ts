@@ -10,9 +10,9 @@ import type { LogSink } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
 import { sleep } from "../../util/async.ts";
 import { readSaved, type Saved } from "../saved.ts";
+import { lastActive, unlessBefore } from "../shared_ids.ts";
 import { waitingFor } from "../waits/details.ts";
 import { JobChanges } from "../waits/job_changes.ts";
-import { newest } from "../waits/wait_for_end.ts";
 import { JobEvents, lastEvent } from "./events.ts";
 import type { UnsavedText } from "./live.ts";
 import { type Activity, LIVE_MS, leastPauseMs, pollInMs } from "./pace.ts";
@@ -148,7 +148,8 @@ class Follower {
     const find = async (states?: readonly JobState[]) => await queue.find?.(grant.id, states);
     const before = this.#job;
     // One poll can miss a job that a worker moves meanwhile.
-    const job = (await newest(find, before)) ?? (mayAppear ? undefined : await newest(find, before));
+    const read = async () => unlessBefore(await lastActive(find), before);
+    const job = (await read()) ?? (mayAppear ? undefined : await read());
     this.#job = job;
     if (job === undefined && (events.hasBegun || !mayAppear)) return "";
     if (job?.saved !== before?.saved) this.#saved = readSaved(job?.saved);

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import type { Broker, JobState, PeekedJob } from "../../broker.ts";
+import type { Broker, PeekedJob } from "../../broker.ts";
 import { BrokerError, BrokerRefusedError, ResultTimeoutError } from "../../errors.ts";
 import type { Platform } from "../../platform.ts";
 import { withDeadline } from "../../util/async.ts";
-import { isRun } from "../saved.ts";
+import { type Find, newest, unlessBefore } from "../shared_ids.ts";
 import { JobChanges, type JobChangesOptions } from "./job_changes.ts";
 
 /** The first and the longest pause between two polls, in milliseconds. */
@@ -18,8 +18,6 @@ const SAFETY_PAUSE_MS = { first: 1_000, longest: 5_000 } as const;
 const APPEARS_WITHIN_MS = 2_000;
 /** The share of an invocation's requests that one wait may use. */
 const SHARE_OF_REQUESTS = 0.8;
-
-type Find = (states?: readonly JobState[]) => Promise<PeekedJob | undefined>;
 
 interface Wait {
   readonly broker: Broker;
@@ -63,17 +61,17 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
   let seen: PeekedJob | undefined;
   let wasMissing = false;
   let pauseMs = 0;
+  let finds = 0;
+  const counted: Find = (states) => {
+    finds += 1;
+    return find(states);
+  };
   for (let polls = 1; ; polls += 1) {
     signal?.throwIfAborted();
     let cause: BrokerError | undefined;
     try {
-      const job = await withDeadline(
-        platform,
-        Math.max(1, leftMs()),
-        broker.name,
-        "find",
-        newest(find, seen),
-      );
+      const found = await withDeadline(platform, Math.max(1, leftMs()), broker.name, "find", newest(counted));
+      const job = unlessBefore(found, seen);
       if (job?.state === "done" || job?.state === "dead") return job;
       seen = job ?? seen;
       const isMissing = !job && (seen !== undefined || platform.now() - startedAt >= APPEARS_WITHIN_MS);
@@ -91,33 +89,9 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
     const { first, longest } = isSafetyNet ? SAFETY_PAUSE_MS : PAUSE_MS;
     // Where the platform limits requests, the remaining polls are spread over the remaining time.
     const usesRequests = broker.requests > requestsBefore;
-    const pollsLeft = usesRequests ? platform.limits.requests * SHARE_OF_REQUESTS - polls : Infinity;
+    const findsLeft = usesRequests ? platform.limits.requests * SHARE_OF_REQUESTS - finds : Infinity;
+    const pollsLeft = findsLeft / (finds / polls);
     pauseMs = Math.min(Math.max(first, pauseMs * 1.5), Math.max(longest, leftMs() / Math.max(1, pollsLeft)));
     await changes.wait(Math.min(pauseMs, leftMs()));
   }
-}
-
-/**
- * Returns the job with the id. A run that 0.4.0 has restarted does not hold its id, so a store may show the
- * earlier, finished run instead.
- */
-export async function current(find: Find): Promise<PeekedJob | undefined> {
-  const job = await find();
-  const isOfOldRun =
-    job?.state === "done" &&
-    isRun(job) &&
-    /"type":"begin","at":\d+(?:\}|,"body"|,"received")/.test(job.saved as string);
-  return (isOfOldRun && (await find(["held", "ready", "delayed"]))) || job;
-}
-
-/** Returns the newest job with the id. Leaves out one that had ended before `seen` was enqueued. */
-export async function newest(find: Find, seen: PeekedJob | undefined): Promise<PeekedJob | undefined> {
-  let job = await current(find);
-  // `find` prefers a job that has not ended, then a dead letter.
-  if (job?.state === "dead") {
-    const done = await find(["done"]);
-    if ((done?.doneAt ?? 0) > (job.diedAt ?? 0)) job = done;
-  }
-  if (job === undefined || seen === undefined || job.enqueuedAt >= seen.enqueuedAt) return job;
-  return (job.doneAt ?? job.diedAt ?? Infinity) <= seen.enqueuedAt ? undefined : job;
 }

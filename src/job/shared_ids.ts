@@ -1,0 +1,66 @@
+/**
+ * Chooses among the jobs that share an id. A broker returns one job at a time: one that has not ended, or
+ * else a dead letter, or else the job that is done.
+ *
+ * @module
+ */
+import type { JobState, PeekedJob } from "../broker.ts";
+import { UNIQUE_HEADER } from "../define/checked.ts";
+import { isRun } from "./saved.ts";
+
+export type Find = (states?: readonly JobState[]) => Promise<PeekedJob | undefined>;
+
+/** The order in which a broker prefers states. */
+const PRECEDENCE: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
+
+/**
+ * Returns the job that the broker prefers. A run that 0.4.0 has restarted does not hold its id, so a broker
+ * may show the earlier, finished run instead.
+ */
+export async function current(find: Find): Promise<PeekedJob | undefined> {
+  const job = await find();
+  const isOfOldRun =
+    job?.state === "done" &&
+    isRun(job) &&
+    /"type":"begin","at":\d+(?:\}|,"body"|,"received")/.test(job.saved as string);
+  return (isOfOldRun && (await find(["held", "ready", "delayed"]))) || job;
+}
+
+/** Returns a job that has not ended, or else the one that ended last. */
+export async function lastActive(find: Find): Promise<PeekedJob | undefined> {
+  return orDoneLater(find, await current(find));
+}
+
+/** Returns the newest job. Only with `unique` can a job be enqueued before the previous one has ended. */
+export async function newest(find: Find): Promise<PeekedJob | undefined> {
+  const first = await current(find);
+  if (first === undefined || !(UNIQUE_HEADER in first.headers)) return orDoneLater(find, first);
+  let job = first;
+  for (let other: PeekedJob | undefined = first; other; other = await nextAfter(find, other))
+    if (isNewer(other, job)) job = other;
+  return job;
+}
+
+/** Leaves out a job that had ended before `seen` was enqueued. It shows again when `seen` is deleted. */
+export function unlessBefore(job: PeekedJob | undefined, seen: PeekedJob | undefined): PeekedJob | undefined {
+  if (job === undefined || seen === undefined || job.enqueuedAt >= seen.enqueuedAt) return job;
+  return endOf(job) <= seen.enqueuedAt ? undefined : job;
+}
+
+async function orDoneLater(find: Find, job: PeekedJob | undefined): Promise<PeekedJob | undefined> {
+  const done = job?.state === "dead" ? await find(["done"]) : undefined;
+  return (done?.doneAt ?? 0) > (job?.diedAt ?? 0) ? done : job;
+}
+
+async function nextAfter(find: Find, { state }: PeekedJob): Promise<PeekedJob | undefined> {
+  return state === "done" ? undefined : find(PRECEDENCE.slice(PRECEDENCE.indexOf(state) + 1));
+}
+
+/** Within one millisecond, the job that has begun is the older one: it had to free the id. */
+function isNewer(job: PeekedJob, than: PeekedJob): boolean {
+  return job.enqueuedAt === than.enqueuedAt ? job.attempts === 0 : job.enqueuedAt > than.enqueuedAt;
+}
+
+function endOf({ doneAt, diedAt }: PeekedJob): number {
+  return doneAt ?? diedAt ?? Infinity;
+}
