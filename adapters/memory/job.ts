@@ -18,7 +18,7 @@ export interface MemoryJob extends ReadyJob, IdHolder, Keyed {
   suspect: boolean;
   /** When a delayed job is due, by the broker's clock. */
   dueAt: number;
-  /** Why and when the job became a dead letter, by the broker's clock. */
+  /** Why and when the job became a dead letter, in Unix milliseconds. */
   error: string;
   diedAt: number;
   /** The text that was last saved with it. */

@@ -60,6 +60,9 @@ const NO_DUPLICATES: readonly boolean[] = [];
 
 const NO_FOLLOW_UPS: readonly FollowUp[] = [];
 
+/** The two clocks are read one after the other. A larger change means that someone has set the wall clock. */
+const MAX_CLOCK_JITTER_MS = 100;
+
 const ANY_BUT_DONE = ["held", "ready", "delayed", "dead"] as const;
 
 /**
@@ -94,6 +97,8 @@ export class QueueStore {
   readonly #cancelListeners = new Set<(jobId: string) => void>();
   #newsIsComing = false;
   #position = 0;
+  /** The wall clock minus the broker's clock. */
+  #toWall = Infinity;
   /** Until when no job is claimed. `Infinity` until a resume. */
   #pausedUntil = 0;
   #rules: QueueRules = {};
@@ -751,7 +756,7 @@ export class QueueStore {
       case "dead":
         job.error = verdict.error;
         job.attempts = verdict.attempts ?? job.attempts;
-        job.diedAt = now;
+        job.diedAt = at.wall;
         this.#ids.end(job, now, verdict.keepIdMs);
         this.#endTurn(job, true, now);
         job.place = "dead";
@@ -815,7 +820,8 @@ export class QueueStore {
   }
 
   #peeked(job: MemoryJob, state: JobState, at: Instant): PeekedJob {
-    const toWall = at.wall - at.now;
+    // A job's times must not vary between calls, because cursors use them.
+    if (Math.abs(at.wall - at.now - this.#toWall) > MAX_CLOCK_JITTER_MS) this.#toWall = at.wall - at.now;
     return {
       id: job.id,
       state,
@@ -825,8 +831,8 @@ export class QueueStore {
       ...(job.key === undefined ? {} : { key: job.key }),
       headers: job.headers,
       body: typeof job.body === "string" ? job.body : job.body.slice(),
-      ...(state === "delayed" ? { dueAt: job.dueAt + toWall } : {}),
-      ...(state === "dead" ? { error: job.error, diedAt: job.diedAt + toWall } : {}),
+      ...(state === "delayed" ? { dueAt: job.dueAt + this.#toWall } : {}),
+      ...(state === "dead" ? { error: job.error, diedAt: job.diedAt } : {}),
       ...(state === "done" ? { doneAt: at.wall } : {}),
       ...(job.saved === undefined ? {} : { saved: job.saved }),
       ...(job.signals === undefined || state === "done" ? {} : { signals: job.signals }),
