@@ -251,8 +251,8 @@ export class Producer {
   }
 
   /**
-   * Returns the job with this id, or undefined if it is not in the queue: it is unknown, cancelled, or done
-   * without `keepDone`. Its `state` is `"ready"`, `"delayed"`, `"held"` (running), `"dead"` (failed) or
+   * Returns the newest job with this id, or undefined if it is not in the queue: it is unknown, cancelled, or
+   * done without `keepDone`. Its `state` is `"ready"`, `"delayed"`, `"held"` (running), `"dead"` (failed) or
    * `"done"`.
    *
    * @throws {NotSupportedError} when the broker cannot find single jobs. So do the methods below.
@@ -265,7 +265,8 @@ export class Producer {
    * Cancels a job, whatever its state. Returns the state that it was in, or undefined if it was not found. If
    * it was `"held"`, a worker has it: its signal is aborted soon, and its result no longer counts.
    *
-   * A plain job is deleted. A run is asked to end: a worker undoes its steps, and it keeps its record.
+   * A plain job is deleted, and so is every other unfinished job with its id. A run is asked to end: a worker
+   * undoes its steps, and it keeps its record.
    */
   cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
     return this.#jobs.cancel(queue, id);

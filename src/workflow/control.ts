@@ -56,18 +56,17 @@ const MIN_FAILOVER_MS: number = 1_000;
 /** In this order, NATS looks only at the jobs that it can cancel, and searches no stream. */
 const CANCELLABLE: readonly JobState[] = ["delayed", "ready", "held"];
 
-/** Cancels every unfinished job with this id. Returns the first one, or the one that was running. */
+/** Cancels every unfinished job with this id. Returns the one that was furthest. */
 export async function cancelAll(target: ControlTarget, id: string): Promise<ChangedJob> {
-  const first = await cancelJob(target, id);
-  let { was } = first;
-  // A run stays until a worker has ended it.
-  const wasDeleted = ({ was, run }: ChangedJob): boolean => !run && CANCELLABLE.some((one) => one === was);
-  // Without the lookup, a further cancel would delete a dead letter.
-  for (let last = first; wasDeleted(last) && (await target.queue.find?.(storedId(id), CANCELLABLE)); ) {
+  const rankOf = ({ was }: ChangedJob): number => CANCELLABLE.indexOf(was as JobState);
+  let last = await cancelJob(target, id);
+  let furthest = last;
+  // A run stays until a worker has ended it. Without the lookup, a further cancel could delete a dead letter.
+  while (!last.run && rankOf(last) >= 0 && (await target.queue.find?.(storedId(id), CANCELLABLE))) {
     last = await cancelJob(target, id);
-    if (last.was === "held") was = "held";
+    if (rankOf(last) > rankOf(furthest)) furthest = last;
   }
-  return { ...first, was };
+  return furthest;
 }
 
 /**

@@ -90,8 +90,9 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
     // Where the platform limits requests, the remaining polls are spread over the remaining time.
     const usesRequests = broker.requests > requestsBefore;
     const findsLeft = usesRequests ? platform.limits.requests * SHARE_OF_REQUESTS - finds : Infinity;
-    const pollsLeft = findsLeft / (finds / polls);
-    pauseMs = Math.min(Math.max(first, pauseMs * 1.5), Math.max(longest, leftMs() / Math.max(1, pollsLeft)));
+    const findsPerPoll = finds / polls;
+    const spreadMs = leftMs() / Math.max(1, findsLeft / findsPerPoll);
+    pauseMs = Math.min(Math.max(first, pauseMs * 1.5 ** findsPerPoll), Math.max(longest, spreadMs));
     await changes.wait(Math.min(pauseMs, leftMs()));
   }
 }

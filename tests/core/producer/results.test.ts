@@ -1,5 +1,7 @@
 /** A wait for a result reports a cancel and a lost value. */
+
 import { expect, test } from "bun:test";
+import { UNIQUE_HEADER } from "../../../src/define/checked.ts";
 import { Producer } from "../../../src/mod.ts";
 import { localApi } from "../../support/local_api.ts";
 import { World } from "../../support/world.ts";
@@ -63,12 +65,14 @@ test.each([
   [600_000, "polls", 30],
   [30_000, "is notified", 5],
   [600_000, "is notified", 30],
+  [600_000, "polls for a debounced job", 32],
 ])("a wait of %i ms that %s fits into 50 requests", async (timeoutMs, how, least) => {
   const limits = { requests: 50, wallMs: Infinity, cpuMs: Infinity, connections: 6 };
   const world = new World({ simulated: { limits } });
   const { platform } = world;
   const { engine } = world.broker;
-  const [id] = (await world.add(1)) as [string];
+  const headers: Record<string, string> = how.includes("debounced") ? { [UNIQUE_HEADER]: "1" } : {};
+  const [id] = (await world.add(1, { headers })) as [string];
   const broker = {
     name: engine.name,
     capabilities: engine.capabilities,
@@ -81,7 +85,7 @@ test.each([
         return queue.find!(...query);
       };
       const { watchJob: _, ...withoutWatch } = queue;
-      return { ...(how === "polls" ? withoutWatch : queue), find };
+      return { ...(how.startsWith("polls") ? withoutWatch : queue), find };
     },
   };
   const waiting = new Producer({ broker, platform }).result(localApi(world).work, id, { timeoutMs });

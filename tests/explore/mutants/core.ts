@@ -6,6 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const BACKLOGS = "tests/explore/simulation/backlogs.test.ts";
+const IDS = "tests/explore/ids/ids.test.ts";
 const REGRESSIONS = "tests/core/loop/regressions.test.ts";
 const SINGLE_JOBS = "tests/core/producer/single_jobs_faults.test.ts";
 
@@ -723,5 +724,21 @@ export const CORE: readonly Mutant[] = [
     search: 'until: phase === "hold" ? heldUntil : 0',
     replace: "until: 0 * heldUntil",
     tests: ["tests/core/workflow/stop.test.ts"],
+  },
+  {
+    name: "find-the-newest",
+    loses: "find answers for the newest job of an id",
+    file: "src/producer/single_jobs.ts",
+    search: "await newest(",
+    replace: "await current(",
+    tests: [IDS],
+  },
+  {
+    name: "cancel-all-of-an-id",
+    loses: "a cancel ends every unfinished job with its id",
+    file: "src/workflow/control.ts",
+    search: "!last.run && rankOf",
+    replace: "false && rankOf",
+    tests: [IDS],
   },
 ];
