@@ -1,4 +1,4 @@
-// needs: redis, postgres, nats, workerd
+// needs: redis, postgres, nats
 /** An older job and a newer one share an id. Each call has the same outcome everywhere. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { sized } from "../../support/sized.ts";
