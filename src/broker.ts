@@ -728,8 +728,10 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
    * Returns the job with this id, if it is in one of the states. Default all. If an id was used again, a job
    * that has not ended comes first, then a dead letter. Like `cancel` and `runNow`, it should not scan the
    * queue, not even for an absent id: `jobs.result` polls with it.
+   *
+   * @param newestFirst true to prefer the last of several held jobs, or of several dead letters.
    */
-  find?(id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined>;
+  find?(id: string, states?: readonly JobState[], newestFirst?: boolean): Promise<PeekedJob | undefined>;
 
   /**
    * Deletes the job with this id, whatever its state, except `done`. Returns the state that it was in. The id

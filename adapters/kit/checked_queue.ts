@@ -144,7 +144,7 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
     groups: (query) => queue.groups("id" in query ? { id: checkedId("find a group", query.id) } : query),
     changeGroup: (change) => queue.changeGroup({ ...change, id: checkedId("change a group", change.id) }),
     peek: (state, limit, options) => queue.peek(state, limit, peekOptions(options)),
-    find: (id, states) => queue.find(checkedId("find", id), states),
+    find: (id, ...rest) => queue.find(checkedId("find", id), ...rest),
     watchJob: (id, listener) => queue.watchJob(checkedId("watch", id), listener),
     publish: (id, text) => queue.publish(checkedId("publish", id), text),
     cancel: (id) => queue.cancel(checkedId("cancel", id)),

@@ -156,9 +156,15 @@ export class MemoryQueue implements BrokerQueue {
     return this.#store.redrive(options.ids, options.limit, this.#connection.at().now);
   }
 
-  async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
+  async find(
+    id: string,
+    states: readonly JobState[] = ALL_STATES,
+    newestFirst?: boolean,
+  ): Promise<PeekedJob | undefined> {
     const group = states.includes("delayed") ? this.#groupHolding(id) : undefined;
-    return group !== undefined ? shownPending(group) : this.#store.find(id, states, this.#connection.at());
+    return group !== undefined
+      ? shownPending(group)
+      : this.#store.find(id, states, this.#connection.at(), newestFirst);
   }
 
   async cancel(id: string): Promise<JobState | undefined> {

@@ -320,9 +320,10 @@ export class QueueStore {
     return jobs.length;
   }
 
-  find(id: string, states: readonly JobState[], at: Instant): PeekedJob | undefined {
+  find(id: string, states: readonly JobState[], at: Instant, newestFirst = false): PeekedJob | undefined {
     for (const state of states) {
-      const found = state === "done" ? this.#done.get(id, at.now) : this.#findIn([state], id, at.now);
+      const index = newestFirst && (state === "held" || state === "dead") ? -1 : 0;
+      const found = state === "done" ? this.#done.get(id, at.now) : this.#findIn([state], id, at.now, index);
       if (found !== undefined) return "state" in found ? found : this.#peeked(found, state, at);
     }
     return undefined;
@@ -471,9 +472,9 @@ export class QueueStore {
   }
 
   /** Returns the oldest job with this id in the first of the states that has one. */
-  #findIn(states: readonly JobState[], id: string, now: number): MemoryJob | undefined {
+  #findIn(states: readonly JobState[], id: string, now: number, index = 0): MemoryJob | undefined {
     const jobs = this.#index.get(id).sort((a, b) => a.position - b.position);
-    return states.flatMap((state) => jobs.filter((job) => stateOf(job, now) === state))[0];
+    return states.flatMap((state) => jobs.filter((job) => stateOf(job, now) === state)).at(index);
   }
 
   #add(job: NewJob, at: Instant, windowMs: number): void {

@@ -193,8 +193,12 @@ export class NatsQueue implements BrokerQueue {
     return this.#parts.admin.redrive(options, this.#timeoutMs);
   }
 
-  async find(id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
-    return this.#parts.tracking.singleJobs.find(await this.#api("find"), id, states);
+  async find(
+    id: string,
+    states?: readonly JobState[],
+    newestFirst?: boolean,
+  ): Promise<PeekedJob | undefined> {
+    return this.#parts.tracking.singleJobs.find(await this.#api("find"), id, states, newestFirst);
   }
 
   async watchJob(id: string, listener: JobListener): Promise<Watch> {

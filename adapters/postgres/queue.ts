@@ -231,8 +231,12 @@ export class PostgresQueue implements BrokerQueue {
     return readPeeked(reply, bodies);
   }
 
-  async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
-    const { reply, bodies } = await this.#call<unknown>("find", { id, states });
+  async find(
+    id: string,
+    states: readonly JobState[] = ALL_STATES,
+    newestFirst?: boolean,
+  ): Promise<PeekedJob | undefined> {
+    const { reply, bodies } = await this.#call<unknown>("find", { id, states, newestFirst });
     return readPeeked(reply, bodies)[0];
   }
 

@@ -304,10 +304,16 @@ export class RedisQueue implements BrokerQueue {
   }
 
   /** Calls that are made together share a pipeline, if the server has those. */
-  async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
+  async find(
+    id: string,
+    states: readonly JobState[] = ALL_STATES,
+    newestFirst?: boolean,
+  ): Promise<PeekedJob | undefined> {
     const hasPipeline = this.#client.runAll !== undefined && !this.#client.lacksPipeline;
-    const finding = hasPipeline ? this.#findTogether({ id, states }) : this.#search("find", id, states);
-    const { state, details } = await finding;
+    const search = { id, states, newestFirst };
+    const { state, details } = hasPipeline
+      ? await this.#findTogether(search)
+      : ((await this.#searchAll("find", [search]))[0] as Searched);
     return state && readPeeked(state, details.map(String))[0];
   }
 

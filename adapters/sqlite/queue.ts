@@ -36,7 +36,7 @@ import { messageForPending, shownPending } from "../kit/groups.ts";
 import { isEnd } from "../kit/job_listeners.ts";
 import { looseLimits } from "../kit/offers.ts";
 import { cancelJob } from "./admin/cancel.ts";
-import { ALL_STATES, type FoundRow, findJob } from "./admin/find.ts";
+import { ALL_STATES, type FoundRow, findJob, lastLike } from "./admin/find.ts";
 import { overdueIn, peekedJobOf, peekJobs, sizesOf } from "./admin/inspect.ts";
 import { belowLast, clearRelatives, clearSlice, drawLine, redriveSlice, runJobNow } from "./admin/manage.ts";
 import { moveIn, moveOut } from "./admin/move.ts";
@@ -266,11 +266,16 @@ export class SqliteQueue implements BrokerQueue {
     });
   }
 
-  async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
+  async find(
+    id: string,
+    states: readonly JobState[] = ALL_STATES,
+    newestFirst?: boolean,
+  ): Promise<PeekedJob | undefined> {
     return this.#read("find", (tables, now) => {
       const group = states.includes("delayed") && groupHolding(tables, this.name, id, now);
       if (group) return shownPending(group);
-      const found = findJob(tables, id, states, now);
+      const first = findJob(tables, id, states, now);
+      const found = first && newestFirst ? lastLike(tables, first, now) : first;
       return (
         found && peekedJobOf(tables, { ...found, row: tables.sql.mailboxes.withSignals(found.row) }, true)
       );

@@ -8,7 +8,7 @@ import type { JobState, PeekedJob } from "../broker.ts";
 import { UNIQUE_HEADER } from "../define/checked.ts";
 import { isRun } from "./saved.ts";
 
-export type Find = (states?: readonly JobState[]) => Promise<PeekedJob | undefined>;
+export type Find = (states?: readonly JobState[], newestFirst?: boolean) => Promise<PeekedJob | undefined>;
 
 /** The order in which a broker prefers states. */
 const PRECEDENCE: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
@@ -32,7 +32,8 @@ export async function lastActive(find: Find): Promise<PeekedJob | undefined> {
 }
 
 /** Returns the newest job. Only with `unique` can a job be enqueued before the previous one has ended. */
-export async function newest(find: Find): Promise<PeekedJob | undefined> {
+export async function newest(given: Find): Promise<PeekedJob | undefined> {
+  const find: Find = (states) => given(states, true);
   const first = await current(find);
   if (first === undefined || !(UNIQUE_HEADER in first.headers)) return orDoneLater(find, first);
   let job = first;

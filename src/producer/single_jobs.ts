@@ -28,7 +28,7 @@ import { tagsOf } from "../job/list/entries.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders, triedOf, withoutTries } from "../job/saved.ts";
 import type { JournalEntry } from "../job/saved_run.ts";
-import { current, newest } from "../job/shared_ids.ts";
+import { current, type Find, newest } from "../job/shared_ids.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { encodeSignal, type Signalled, unknownReceiver } from "../job/waits/signal.ts";
 import { waitForEnd } from "../job/waits/wait_for_end.ts";
@@ -138,7 +138,7 @@ export class SingleJobs {
   }
 
   async find(queue: QueueName, id: string): Promise<JobDetails | undefined> {
-    const found = await newest((states) => this.#find(queue, id, states));
+    const found = await newest((...query) => this.#find(queue, id, ...query));
     return found && wholeDetailsOf(await this.#openQueue(queue), found, isWorkflow(queue));
   }
 
@@ -178,8 +178,8 @@ export class SingleJobs {
     return await this.#control(queue, "restart", (target) => restartRun(target, id, checked));
   }
 
-  #find(queue: QueueName, id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
-    return this.#call(queue, "find", (opened) => opened.find?.(storedId(id), states));
+  #find(queue: QueueName, id: string, ...query: Parameters<Find>): Promise<PeekedJob | undefined> {
+    return this.#call(queue, "find", (opened) => opened.find?.(storedId(id), ...query));
   }
 
   #control<T>(queue: QueueName, verb: string, act: (target: ControlTarget) => Promise<T>): Promise<T> {
@@ -245,7 +245,7 @@ export class SingleJobs {
     const watchesFirst = platform.now() - this.enqueuedAt < NEW_MS;
     const job = await waitForEnd(
       { broker, platform, id, startedAt, timeoutMs, watch, watchesFirst, signal },
-      (states) => this.#find(queue, id, states),
+      (...query) => this.#find(queue, id, ...query),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);
     const brief = detailsOf(queue.name, job, "used");

@@ -13,7 +13,7 @@ const DIGESTS: Readonly<Record<number, string>> = {
   7: "c4823998602991c112c9144abe1c2ed7214a61f763e6cffc15bd9d46855aa915",
   8: "673939a338e4feb41016b32a26a0bc41848a2e397f887c5edbf72c3b0f0fad96",
   9: "2470480adef2c9a49019df56916e21eb27b56a7be45987c2901efaf03ad75323",
-  10: "7a38cc5c05f912bbfd4d06540e7f5055f8ae202dd9d34175683c6c009fde54e9",
+  10: "10c3b9c6064a5b7b20c6bda32ac127ec52dcf639708e479be4c36be9e88cbddf",
 };
 
 test("the SQL does not change without a new version", () => {

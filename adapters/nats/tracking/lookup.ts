@@ -78,12 +78,13 @@ export class Lookup {
     api: JetStreamApi,
     id: string,
     states: readonly JobState[] = ALL,
+    newestFirst = false,
   ): Promise<FoundNatsJob | undefined> {
     const entries = await this.#entriesOf(api, id, states);
     const isPurged = await Promise.all(entries.map((entry) => this.#isPurged(api, entry)));
     // A purged job comes last, so that it hides no later job with its id.
     const others = entries.filter((_, at) => !isPurged[at]);
-    const found = await this.#find(api, id, states, others);
+    const found = await this.#find(api, id, states, others, newestFirst);
     return found ?? (isPurged.includes(true) ? this.#find(api, id, states, entries) : undefined);
   }
 
@@ -109,6 +110,7 @@ export class Lookup {
     id: string,
     states: readonly JobState[],
     entries: readonly JobEntry[],
+    newestFirst = false,
   ): Promise<FoundNatsJob | undefined> {
     const { store, dedupeWindowMs } = this.#queue;
     const oldestFirst = entries.toSorted(
@@ -116,7 +118,9 @@ export class Lookup {
     );
     const all = await Promise.all(oldestFirst.map((entry) => this.#tracked(api, entry)));
     const tracked = (state: JobState): FoundNatsJob | undefined =>
-      states.includes(state) ? all.find((one) => one?.state === state) : undefined;
+      all
+        .filter((one) => one?.state === state && states.includes(state))
+        .at(newestFirst && (state === "held" || state === "dead") ? -1 : 0);
     const unfinished = UNFINISHED.map(tracked).find(Boolean);
     if (unfinished !== undefined || needsNoScan(id, states)) return unfinished;
 

@@ -50,11 +50,16 @@ export class NatsSingleJobs {
     this.#deps = deps;
   }
 
-  async find(api: JetStreamApi, id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
+  async find(
+    api: JetStreamApi,
+    id: string,
+    states?: readonly JobState[],
+    newestFirst?: boolean,
+  ): Promise<PeekedJob | undefined> {
     const { queue, lookup, records } = this.#deps;
     let before: number | undefined;
     for (;;) {
-      const found = await lookup.find(api, id, states);
+      const found = await lookup.find(api, id, states, newestFirst);
       if (found === undefined || found.kind === "done") return found?.job;
       if (found.kind === "pending") return shownPending(found.group);
       const stored =

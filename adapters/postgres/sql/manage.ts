@@ -190,13 +190,19 @@ declare
   _now bigint := eddy.clock();
   _states text[] := array(select jsonb_array_elements_text(_args->'states'));
   _posted eddy.messages[];
+  _id text := _args->>'id';
   _job eddy.jobs;
+  _last eddy.jobs;
 begin
   _queue := eddy.queue_to_read(_name);
   ${DELIVER}
   -- Signals stay undelivered while another request has a lock. In this order, because it may deliver them.
   _posted := array(select m from eddy.messages m where queue = _name and id = _args->>'id' and kind = 'signal');
   _job := eddy.find_job_or_pending(_queue, _args->>'id', _states, _now);
+  if _args->>'newestFirst' = 'true' and _job.state in ('held', 'dead') then
+    select (j).* into _last from ${SAME_ID} where (j).state = _job.state order by (j).place desc limit 1;
+    if found then _job := _last; end if;
+  end if;
   -- A worker asks for a held job only. It counts the signals that it has seen, so it gets no undelivered one.
   if cardinality(_posted) > 0 and _states <> '{held}' and _job.state <> 'done' then
     select coalesce(_job.signals, '[]')::jsonb || coalesce(jsonb_agg(jsonb_build_array(name, value) order by n), '[]')

@@ -16,6 +16,7 @@ const NEEDS_INDEX = -1;
 export interface Search {
   readonly id: string;
   readonly states: readonly JobState[];
+  readonly newestFirst?: boolean | undefined;
   /** The script's further arguments. */
   readonly more?: readonly string[] | undefined;
 }
@@ -34,8 +35,15 @@ export async function searchByIds(
   const all = searches.map((search) => ({ ...search, reply: ["ok", 1, 0] as unknown[] }));
   for (let [left, mayScan] = [all, false]; left.length > 0; ) {
     const share = String(Math.floor(maxBytes / left.length));
-    const steps = left.map(({ id, states, reply: [, place, skipped], more = [] }, at) => [
-      ...[verb, id, states.join(" "), String(place), String(skipped), mayScan ? "1" : ""],
+    const steps = left.map(({ id, states, newestFirst, reply: [, place, skipped], more = [] }, at) => [
+      ...[
+        verb,
+        id,
+        states.join(" ") + (newestFirst ? " newest" : ""),
+        String(place),
+        String(skipped),
+        mayScan ? "1" : "",
+      ],
       ...(at > 0 ? [share] : more),
     ]);
     const replies = await run.all(SEARCH, steps);

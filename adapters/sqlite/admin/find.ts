@@ -35,6 +35,14 @@ export function findJob(
   return row && { state: "done", row };
 }
 
+/** Returns the last job with this one's id and state, if it is held or a dead letter. */
+export function lastLike(tables: Tables, found: FoundRow, now: number): FoundRow {
+  if (found.state !== "held" && found.state !== "dead") return found;
+  const statement = found.state === "held" ? tables.sql.lastHeldWithId : tables.sql.lastDeadWithId;
+  const last = statement.get(tables.queue, String(found.row.id));
+  return (last && jobAt(tables, Number(last.seq), [found.state], now)) ?? found;
+}
+
 /** Returns the unfinished jobs and the oldest dead letter with this id, if they are in one of the states. */
 export function jobsWithId(tables: Tables, id: string, states: readonly JobState[], now: number): FoundRow[] {
   const { sql, queue } = tables;

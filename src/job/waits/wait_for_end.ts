@@ -62,9 +62,9 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
   let wasMissing = false;
   let pauseMs = 0;
   let finds = 0;
-  const counted: Find = (states) => {
+  const counted: Find = (...query) => {
     finds += 1;
-    return find(states);
+    return find(...query);
   };
   for (let polls = 1; ; polls += 1) {
     signal?.throwIfAborted();

@@ -122,3 +122,11 @@ test("a cancel ends a redriven job and the newer one", async () => {
   expect(await jobs.cancel(work, "a")).toBe("ready");
   expect(await jobs.find(work, "a")).toBeUndefined();
 });
+
+test("a wait for a job that fails like the one before it gets the new failure", async () => {
+  await using app = appOn(() => redis.connect());
+  const { jobs, work } = app;
+  await app.add("dead");
+  await jobs.enqueue(work, "dead", { id: "a", delay: 300 });
+  await expect(jobs.result(work, "a")).rejects.toMatchObject({ name: "JobFailedError" });
+});

@@ -13,7 +13,7 @@ const CALLS = ["find", "result", "cancel", "runNow", "delete", "redrive"];
 const TABLE = `
 running delayed  | newer delayed | waits          | held: nothing         | delayed: older running, newer running | true: newer delayed | 0: older running, newer delayed
 running ready    | newer ready   | waits          | held: nothing         | held: older running, newer ready      | true: newer ready   | 0: older running, newer ready
-running running  | older held    | waits          | held: nothing         | held: older running, newer running    | true: newer running | 0: older running, newer running
+running running  | newer held    | waits          | held: nothing         | held: older running, newer running    | true: newer running | 0: older running, newer running
 running failed   | newer dead    | fails as newer | held: newer failed    | held: older running, newer failed     | true: newer failed  | 1: older running, newer running
 running done     | newer done    | newer          | held: nothing         | held: older running                   | true: nothing       | 0: older running
 retrying delayed | newer delayed | waits          | delayed: nothing      | delayed: older delayed, newer running | true: older delayed | 0: older delayed, newer delayed
@@ -23,7 +23,7 @@ retrying failed  | newer dead    | fails as newer | delayed: newer failed | dela
 retrying done    | newer done    | newer          | delayed: nothing      | delayed: older running                | true: nothing       | 0: older delayed
 failed delayed   | newer delayed | waits          | delayed: older failed | delayed: older failed, newer running  | true: older failed  | 1: older running, newer delayed
 failed running   | newer held    | waits          | held: older failed    | held: older failed, newer running     | true: older failed  | 1: older running, newer running
-failed failed    | older dead    | fails as older | dead: newer failed    | dead: older running, newer failed     | true: newer failed  | 2: older running, newer running
+failed failed    | newer dead    | fails as newer | dead: newer failed    | dead: older running, newer failed     | true: newer failed  | 2: older running, newer running
 failed done      | newer done    | newer          | dead: nothing         | dead: older running                   | true: nothing       | 1: older running
 done delayed     | newer delayed | waits          | delayed: nothing      | delayed: newer running                | true: nothing       | 0: newer delayed
 done running     | newer held    | waits          | held: nothing         | held: newer running                   | true: nothing       | 0: newer running
@@ -34,7 +34,7 @@ done done        | newer done    | newer          | done: nothing         | done
 const ROWS = TABLE.trim()
   .split("\n")
   .map((line) => line.split("|").map((cell) => cell.trim()));
-const SAMPLE = ["running delayed", "retrying delayed", "retrying ready", "failed done"];
+const SAMPLE = ["running delayed", "retrying delayed", "retrying ready", "failed failed", "failed done"];
 
 describe.each(Object.keys(HOSTS))("%s", (name) => {
   let host = null;

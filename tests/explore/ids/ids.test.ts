@@ -61,8 +61,8 @@ async function play(seed: number, store: Store): Promise<void> {
       const newest = own.at(-1);
       const found = await jobs.find(work, id);
       if (step.call === "cancel") expect(["held", "delayed"], where).not.toContain(found?.state);
-      // A broker shows only one job of each state.
-      if (new Set(own.map(({ state }) => state)).size === own.length) {
+      // Jobs that overlap can reach one state in any order, and a broker shows only one of them.
+      if (id === "b" || new Set(own.map(({ state }) => state)).size === own.length) {
         expect([found?.state, found?.body], where).toEqual([newest?.state, newest && `${newest.n}`]);
         if (newest?.state === "done" || newest?.state === "dead")
           expect(await jobs.result(work, id).catch(numberIn), where).toBe(newest.n);

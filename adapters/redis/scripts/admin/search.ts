@@ -20,6 +20,7 @@ const FAST_FIND = lua`
 local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
 local most_read = arg() == '1' and math.huge or ${MAX_UNINDEXED}
 local function wants(where) return contains(states, where) end
+local is_newest_first = wants('newest') ~= nil
 local most_bytes = deed == 'find' and tonumber(arg() or '')
 local function found(where, detail, due)
   if most_bytes and #detail > most_bytes then return {'ok', 1, 0} end
@@ -29,13 +30,13 @@ end
 -- A plain search for this text rules out most jobs, and is faster than reading their ids.
 local field_of_id = '|' .. id .. '|'
 
--- Several jobs with a unique id can be held. Leases change their order, so this returns the first by place.
+-- Several jobs with a unique id can be held. Leases change their order, so this chooses by place.
 local function held_job()
   local first
   for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
     for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
       if contains(record, field_of_id) and string.match(record, '${ID_PATTERN}') == id then
-        if not first or record < first.record then
+        if not first or (record > first.record) == is_newest_first then
           first = {key = lease_key(lease), lease = lease, index = slot, record = record}
         end
         if not contains(record, field_of_id .. '~') then return first end
@@ -65,8 +66,8 @@ end
 /**
  * Searches for one job by its id, and then finds, cancels, runs or signals it.
  *
- * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search; the number of
- * the place to start at; how many jobs to skip there; `1` to read long places that have no index; the name,
+ * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search, and
+ * `newest` for `newestFirst`; the number of the place to start at; how many jobs to skip there; `1` to read long places that have no index; the name,
  * the value and the reserve of a signal. A find may end with the most bytes to return. For a larger job, its
  * reply says to start again.
  *
@@ -151,7 +152,9 @@ if held then return act('held', held, deed == 'find' and with_appended(held.leas
 -- Returns the reply for a dead letter or a finished job with the id, if there is one.
 local function ended()
   if has_no_end then return end
-  for _, field in ipairs(wants('dead') and dead_fields(id) or {}) do
+  local fields = wants('dead') and dead_fields(id) or {}
+  for i = 1, #fields do
+    local field = fields[is_newest_first and #fields + 1 - i or i]
     local letter = call('HGET', DEAD, field)
     if letter then return act('dead', dead_job(field, letter), letter) end
   end
