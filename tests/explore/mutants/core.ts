@@ -24,8 +24,8 @@ export const CORE: readonly Mutant[] = [
     name: "deadline-anchor-at-send",
     loses: "a claim's deadline counts from its sending",
     file: "src/loop/queue_consumer.ts",
-    search: "deliveries, sentAt, now, traits)",
-    replace: "deliveries, now, now, traits)",
+    search: "deliveries, sentAt, now, traits,",
+    replace: "deliveries, now, now, traits,",
     tests: ["tests/core/loop/leases.test.ts"],
   },
   {
@@ -138,8 +138,8 @@ export const CORE: readonly Mutant[] = [
     name: "reserve-a-slot",
     loses: "nothing is claimed without a slot for it",
     file: "src/loop/decide.ts",
-    search: "if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {",
-    replace: "if (queue.freeSlots < 0) {",
+    search: "if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now)))",
+    replace: "if (queue.freeSlots < 0)",
     tests: ["tests/core/loop/claims.test.ts"],
   },
   {
