@@ -12,7 +12,8 @@ import type { NatsQueueState } from "../queue_state.ts";
 import { readAccount } from "../streams/account.ts";
 import { CLOCK_TAIL } from "../streams/names.ts";
 import { tryPublish } from "../streams/publish.ts";
-import { exceededLimit, FULL_STORAGE, StreamFullError } from "./refusal.ts";
+import { exceededLimit, FULL_STORAGE, fullStorageOf } from "./refusal.ts";
+import { SPARE_BYTES } from "./spare_room.ts";
 
 type Full = QueueOverview["full"];
 
@@ -22,7 +23,6 @@ const COPY_BYTES = 1_024;
 const LAST_SHARE = 1 / 64;
 /** The storage is examined only if the jobs' stream has stored nothing for this long, in milliseconds. */
 const QUIET_MS = 5_000;
-const MAX_PROBE_BYTES = 16_384;
 
 /** Returns undefined if there is room, the queue is empty, or the user may not ask. Never rejects. */
 export async function findFull(
@@ -42,11 +42,13 @@ export async function findFull(
   if (jobs === undefined) return undefined;
   const copyBytes = averageBytes(jobs) + COPY_BYTES;
   const mayBeStalled = (held > 0 || (ready > 0 && !paused)) && isQuiet(jobs);
+  // A job that has come back waits for spare room.
+  const storageBytes = Math.max(copyBytes, held > 0 && state ? SPARE_BYTES : 0);
   return (
     (dead && fullStream(queue, dead, copyBytes, "Redrive or clear the failed jobs")) ??
     fullStream(queue, jobs, copyBytes) ??
     (state && fullStream(queue, state, averageBytes(state) + COPY_BYTES)) ??
-    (mayBeStalled ? await fullStorage(queue, api, copyBytes).catch(() => undefined) : undefined)
+    (mayBeStalled ? await fullStorage(queue, api, storageBytes).catch(() => undefined) : undefined)
   );
 }
 
@@ -75,13 +77,13 @@ async function fullStorage(queue: NatsQueueState, api: JetStreamApi, bytes: numb
   const { jobs, subject } = queue.names;
   // On nats-server 2.9 this message has to stay, because other clients read the time from it.
   const stays = session.isOlderThan("2.10");
-  const payload = new Uint8Array(stays ? 0 : Math.min(bytes, MAX_PROBE_BYTES));
+  const payload = new Uint8Array(stays ? 0 : Math.min(bytes, SPARE_BYTES));
   const { acks, failure } = await tryPublish(session, verb, timeoutMs, [
     { stream: jobs, subject: subject + CLOCK_TAIL, payload, headers: toNats([[HEADER.rollup, "sub"]]) },
   ]);
   if (acks[0] !== undefined && !stays) await api.remove(jobs, [acks[0].sequence]);
-  const limit = failure instanceof StreamFullError && failure.limit;
-  return limit === "account" || limit === "server" ? FULL_STORAGE[limit] : undefined;
+  const limit = fullStorageOf(failure);
+  return limit && FULL_STORAGE[limit];
 }
 
 function neededBytes({ maxMessageBytes }: NatsQueueState, usualBytes: number, maxBytes: number): number {

@@ -38,6 +38,12 @@ export class StreamFullError extends BrokerError {
   }
 }
 
+/** Returns whose storage is full, if that is the reason for an error. */
+export function fullStorageOf(error: unknown): StorageLimit | undefined {
+  const limit = error instanceof StreamFullError && error.limit;
+  return limit === "account" || limit === "server" ? limit : undefined;
+}
+
 /** Returns the error for a message that the server has refused with this text. */
 export function refusalOf(verb: string, stream: string, description: string): BrokerError {
   const why = `the stream ${stream} refused the message: ${description.slice(0, 200)}`;

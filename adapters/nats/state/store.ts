@@ -177,8 +177,8 @@ export class StateStore {
   }
 
   /** Stores a value, whatever the key has. */
-  async put(api: JetStreamApi, key: string, value: unknown): Promise<void> {
-    await this.#write(api, key, value, []);
+  put<T>(api: JetStreamApi, key: string, value: T): Promise<StateEntry<T>> {
+    return this.#write(api, key, value, []);
   }
 
   /**

@@ -1,33 +1,48 @@
-/** Crosses each write of a worker with a database that may not grow. */
+/** Crosses each write of a worker or a cron with a database that may not grow. */
 import { describe, expect, test } from "bun:test";
 import { sized } from "../../support/sized.ts";
 import { Scratch } from "../../support/sqlite_scratch.ts";
 import { checkCell } from "./cell.ts";
 import { WRITES } from "./writes.ts";
 
+const ROOMY = "PRAGMA max_page_count = 1000000";
+
 /** Lets another table take every free page. */
-function fill(drivers, hasSpare) {
-  const [first] = drivers;
+function fill(first, hasSpare, setLimit) {
   first.exec("CREATE TABLE other (data)");
   if (!hasSpare) first.exec("DELETE FROM eddy_meta WHERE key = 'spare'");
-  for (const driver of drivers) driver.exec("PRAGMA max_page_count = 1");
+  setLimit("PRAGMA max_page_count = 1");
   expect(() => {
     for (;;) first.exec("INSERT INTO other VALUES (zeroblob(3000))");
   }).toThrow("full");
 }
 
 describe.concurrent.each([
-  ["with its spare pages", true],
-  ["whose spare pages are used up", false],
-])("a full database %s", (label, hasSpare) => {
+  ["worker", "with its spare pages", true],
+  ["worker", "whose spare pages are used up", false],
+  ["crons", "with its spare pages", true],
+  ...sized([], [["crons", "whose spare pages are used up", false]]),
+])("%s, a full database %s", (runner, label, hasSpare) => {
   test.each(sized(["follow-up", "result", "saved step"], Object.keys(WRITES)))("%s", async (write) => {
-    const [scratch, drivers] = [new Scratch(), []];
-    const outcome = await checkCell(write, {
+    const [scratch, drivers] = [new Scratch(), new Set()];
+    let limit = ROOMY;
+    const setLimit = (sql) => {
+      limit = sql;
+      for (const driver of drivers) driver.exec(sql);
+    };
+    // The limit belongs to a connection, and each cron has its own.
+    const opened = (driver) => {
+      const close = driver.close.bind(driver);
+      driver.close = () => drivers.delete(driver) && close();
+      drivers.add(driver);
+      driver.exec(limit);
+    };
+    const outcome = await checkCell(runner, write, {
       label,
       name: "work",
-      connect: () => scratch.broker(scratch.database({}, (driver) => drivers.push(driver))),
-      fill: () => fill(drivers, hasSpare),
-      makeRoom: () => drivers.map((driver) => driver.exec("PRAGMA max_page_count = 1000000")),
+      connect: () => scratch.broker(scratch.database({}, opened)),
+      fill: () => fill([...drivers][0], hasSpare, setLimit),
+      makeRoom: () => setLimit(ROOMY),
       cause: /the database has reached its size limit/,
       mayStall: !hasSpare,
     }).finally(() => scratch.remove());

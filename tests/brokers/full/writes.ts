@@ -6,9 +6,11 @@
  * - `before` is what an earlier worker has done with the jobs. `ends` is `"failed"` for dead letters.
  * - `calls` is how often a job calls `effect`, if not once. With `follows`, it adds one job to `next`.
  */
-import { PermanentError } from "../../../runtimes/app/mod.ts";
+import { PermanentError } from "../../../src/mod.ts";
 
 export const TEXT = "x".repeat(3_000);
+
+export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 const succeed = (_, { effect }) => effect();
 const failOnce = (job, { effect }) => {
@@ -59,7 +61,7 @@ export const WRITES = {
     async workflow(run, { effect, next }) {
       await run.step("one", effect);
       await run.enqueue(next, run.body, { delay: 100 });
-      await run.step("two", () => Bun.sleep(300));
+      await run.step("two", () => sleep(300));
     },
   },
   sleep: {

@@ -1,0 +1,35 @@
+/**
+ * Room for the verdict of a job that has come back.
+ *
+ * A drain that ends takes its refused verdicts with it, and the server delivers their jobs again. A full
+ * storage often has a gap that takes a job's record, but not its result or its follow-up. That job would run
+ * in each drain.
+ *
+ * @module
+ */
+import { batched } from "../connection/batched_requests.ts";
+import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import type { StateStore } from "../state/store.ts";
+import { fullStorageOf } from "./refusal.ts";
+
+/** The size of a refused verdict is unknown, so this many bytes count as room for it. */
+export const SPARE_BYTES = 16_384;
+const PROBE_KEY = "room";
+
+const probe = batched<StateStore, void>(async (api, _, [store]) => {
+  await store?.remove(api, await store.put(api, PROBE_KEY, " ".repeat(SPARE_BYTES)));
+  return [];
+});
+
+/**
+ * Stores a value and removes it, once for all the jobs of a claim.
+ *
+ * @throws {StreamFullError} if the account or the server is full. The job's own writes report other errors.
+ */
+export async function checkSpareRoom(api: JetStreamApi, store: StateStore): Promise<void> {
+  try {
+    await probe(api, store.subjectOf(PROBE_KEY), store);
+  } catch (error) {
+    if (fullStorageOf(error) !== undefined) throw error;
+  }
+}
