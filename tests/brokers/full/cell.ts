@@ -3,12 +3,10 @@ import { expect } from "bun:test";
 import { createJobs } from "../../../runtimes/app/mod.ts";
 import { eventually } from "../../support/eventually.ts";
 import { cellApp, LEASE_MS, NUMBERS, nothingSeen, WRITING } from "./cell_app.ts";
-import { RUNNERS } from "./runners.ts";
+import { FULL_MS, RUNNERS } from "./runners.ts";
 import { TEXT, WRITES } from "./writes.ts";
 
 const HEALTHY = NUMBERS.filter((n) => !WRITING.includes(n));
-/** Drains go on for this long without room. A job whose verdict they lose would run three times. */
-export const FULL_MS = 5 * LEASE_MS;
 
 /** Returns the diagnoses that the dashboard shows. */
 export async function diagnosesOf(app) {
@@ -70,12 +68,10 @@ export async function checkCell(runnerName, writeName, way) {
       followed,
     };
   };
-  const fullUntil = performance.now() + (isWorker ? 0 : FULL_MS);
+  const fullUntil = performance.now() + FULL_MS[runnerName];
+  while (performance.now() < fullUntil && !(await look()).hasEnded);
   const isNamed = ({ full, isLogged, hasRunHealthy }) => full && isLogged && (way.mayStall || hasRunHealthy);
-  const before = await eventually(
-    look,
-    (seen) => seen.hasEnded || (performance.now() > fullUntil && isNamed(seen)),
-  );
+  const before = await eventually(look, (seen) => seen.hasEnded || isNamed(seen));
   if (!before.hasEnded) expect(before.full).toMatch(way.cause);
   const outcome = before.hasEnded ? "all end" : before.hasRunHealthy ? "healthy jobs run" : "named";
 

@@ -4,20 +4,19 @@ import { expect, test } from "bun:test";
 import { createJobs } from "../../../runtimes/app/mod.ts";
 import { eventually } from "../../support/eventually.ts";
 import { sized } from "../../support/sized.ts";
-import { FULL_MS } from "./cell.ts";
 import { cellApp, LEASE_MS, nothingSeen, WRITING } from "./cell_app.ts";
 import { startOwnNats, WAYS } from "./nats_ways.ts";
-import { RUNNERS, whenFree } from "./runners.ts";
+import { FULL_MS, RUNNERS, whenFree } from "./runners.ts";
 import { TEXT, WRITES } from "./writes.ts";
 
 const CASES = ["account", "server"].flatMap((way) =>
-  ["crons in workerd", "object"].flatMap((runner) =>
+  ["crons", "crons in workerd", "object"].flatMap((runner) =>
     ["follow-up", "result"].flatMap((write) => [false, true].map((hasGap) => [way, runner, write, hasGap])),
   ),
 );
 const SAMPLE = [
-  ["account", "crons in workerd", "follow-up", false],
-  ["account", "object", "result", true],
+  ["account", "crons", "follow-up", false],
+  ["account", "crons", "result", true],
 ];
 /** The id of a job in a plain queue. Its end leaves a gap that takes the mails' records, but no verdict. */
 const PLAIN = -1;
@@ -39,8 +38,11 @@ async function check(way, runnerName, write, hasGap) {
   }
   const makeRoom = await fill(nats);
 
-  await using runner = await RUNNERS[runnerName](cell, { bindings: { EDDY_BROKER: nats.server.url } });
-  await Bun.sleep(FULL_MS);
+  await using runner = await RUNNERS[runnerName](cell, {
+    connect: () => nats.connect(),
+    bindings: { EDDY_BROKER: nats.server.url },
+  });
+  await Bun.sleep(FULL_MS[runnerName]);
   await eventually(
     runner.seen,
     ({ followed, log }) => followed.includes(PLAIN) === hasGap && cause.test(log.join()),

@@ -5,9 +5,14 @@ import { createJobs } from "../../../runtimes/app/mod.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { cellApp, nothingSeen } from "./cell_app.ts";
 
-const CRON_PAUSE_MS = 1_000;
+const CRON_PAUSE_MS = 1_500;
 /** A cell mostly waits. Many more at once would lose their leases on two cores. */
-const MAX_CELLS = 6;
+const MAX_CELLS = 10;
+
+/** A drain that keeps failing logs that at least this often. */
+const QUIET_MS = 7_000;
+/** How long the broker stays full. A job whose verdict each drain loses would run three times by then. */
+export const FULL_MS = { worker: 0, crons: 20_000, "crons in workerd": 70_000, object: 70_000 };
 
 /** Calls `cron` again and again. Returns a function that stops that. */
 function repeat(cron) {
@@ -30,7 +35,13 @@ const inWorkerd =
       objects,
       flags: ["nodejs_compat"],
     });
-    const stop = repeat(() => workerd.scheduled());
+    let [lines, quietAt] = [0, 0];
+    // Pokes would keep the object's drain from ending. So a cron waits for that end, as with a real interval.
+    const stop = repeat(async () => {
+      const { length } = (await workerd.json("/")).log;
+      if (objects.EDDY_DRAINS && length > lines) [lines, quietAt] = [length, performance.now() + QUIET_MS];
+      if (performance.now() >= quietAt) await workerd.scheduled();
+    });
     return {
       seen: () => workerd.json("/"),
       [Symbol.asyncDispose]: () => stop().finally(() => workerd.stop()),
@@ -49,7 +60,7 @@ export const RUNNERS = {
     const seen = nothingSeen();
     const stop = repeat(async () => {
       const jobs = createJobs({ broker: () => connect(), ...cellApp(app, seen) });
-      await jobs.drain().catch((error) => seen.log.push(error.message));
+      await jobs.drain({ budget: { maxTime: "3s" } }).catch((error) => seen.log.push(error.message));
       await jobs.close();
     });
     return { seen: () => seen, [Symbol.asyncDispose]: stop };

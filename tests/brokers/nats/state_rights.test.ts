@@ -71,6 +71,37 @@ test("without them, anyone's short reminders run, and a long one is refused", as
   expect(ran.sort()).toEqual(["ours", "theirs"]);
 });
 
+test.each([
+  ["any of them", []],
+  ["the one to write", STATE.filter(({ subject }) => !subject.startsWith("eddy.state."))],
+])("without %s, a plain job runs again after a crash, and is retried", async (_, entries) => {
+  const attempts: number[] = [];
+  const emails = defineQueue("emails").handle(
+    ({ attempt }) => {
+      if (attempts.push(attempt) === 1) throw new Error("The service is down");
+    },
+    { lease: 2_000, backoff: { base: 10, max: 10 } },
+  );
+  await workWith(entries, async (_, worker, admin) => {
+    const producer = createJobs({ broker: () => admin });
+    await producer.enqueue(emails, 1, { id: "creates the state stream", delay: "1h" });
+    await producer.enqueue(emails, 2);
+    const dying = admin.queue("emails", { ...LONG, leaseMs: 2_000 });
+    await dying.open();
+    await eventually(
+      () => take(dying),
+      (got) => got.length > 0,
+    );
+    const jobs = createJobs({ broker: () => worker, queues: [emails], log() {} });
+    await jobs.start();
+    await eventually(
+      () => attempts.length,
+      (count) => count === 2,
+    ).finally(() => jobs.close());
+  });
+  expect(attempts).toEqual([2, 3]);
+});
+
 for (const entry of STATE) {
   test(`${entry.subject} is needed`, async () => {
     const error = await workWith(STATE.filter((one) => one !== entry)).catch((thrown) => thrown);

@@ -1,0 +1,84 @@
+// needs: nats, history
+/** A plain job that comes back gets a record if its queue has a state stream. Its attempts stay right. */
+import { afterAll, describe, expect, test } from "bun:test";
+import { take } from "../../adapters/conformance/steps.ts";
+import { NatsBroker } from "../../adapters/nats/mod.ts";
+import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { editStream } from "../brokers/full/nats_ways.ts";
+import { insist, untilEmpty } from "../brokers/nats/keys/apps.ts";
+import { LONG, natsForFile } from "../support/nats_fixture.ts";
+import { sized } from "../support/sized.ts";
+import { until } from "../support/until.ts";
+import { unpack } from "./stored/releases.ts";
+
+const release = unpack("32f92b50");
+afterAll(() => release[Symbol.dispose]());
+const RELEASES = {
+  today: { createJobs, queue, NatsBroker },
+  "0.9.0": {
+    ...(await import(`${release.root}/runtimes/app/mod.ts`)),
+    ...(await import(`${release.root}/adapters/nats/mod.ts`)),
+  },
+};
+
+const leaseMs = 1_000;
+
+describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) => {
+  const nats = natsForFile(undefined, { version });
+
+  /** Claims like a worker of this release, until `isOver` holds for a claim's outcome. Then it dies. */
+  async function claim(name, { NatsBroker }, isOver) {
+    const broker = new NatsBroker({ url: nats.server.url });
+    const opened = broker.queue(name, { ...LONG, leaseMs });
+    await opened.open();
+    await until("the job comes", async () => isOver(await take(opened).catch((error) => error)));
+    await broker.close();
+  }
+
+  const isJob = (outcome) => outcome.length > 0;
+  const MISHAPS = {
+    crash: (name) => claim(name, RELEASES.today, isJob),
+    "crash of 0.9.0": (name) => claim(name, RELEASES["0.9.0"], isJob),
+    async "no room"(name) {
+      const stream = `EDDY_STATE_${name}`;
+      await editStream(nats.operator, stream, ({ messages }) => ({ max_msgs: messages }));
+      await claim(name, RELEASES.today, (outcome) => /is full/.test(outcome.message));
+      await editStream(nats.operator, stream, () => ({ max_msgs: -1 }));
+    },
+  };
+
+  // Each job fails once more, and then succeeds.
+  test.each([
+    [["crash", "no room", "no room"], "today", 3, [2, 3]],
+    [["crash", "no room", "crash"], "today", 4, [3, 4]],
+    [["crash", "crash", "crash"], "today", 3, []],
+    [["crash", "crash"], "0.9.0", 4, [3, 4]],
+    [["crash of 0.9.0", "crash", "crash of 0.9.0"], "today", 3, []],
+    [["crash of 0.9.0", "crash", "crash"], "0.9.0", 3, []],
+  ])(
+    "after %j, a worker of %s with maxAttempts %d runs attempts %j",
+    async (mishaps, last, maxAttempts, expected) => {
+      const [name, attempts] = [nats.name(), []];
+      const { createJobs, queue, NatsBroker } = RELEASES[last];
+      const mails = queue(name).handle(
+        ({ attempt }) => {
+          if (attempts.push(attempt) === 1) throw new Error("The service is down");
+        },
+        { maxAttempts, lease: leaseMs, backoff: { base: 10, max: 10 } },
+      );
+      const broker = new NatsBroker({ url: nats.server.url });
+      const app = createJobs({ broker: () => broker, queues: [mails], grace: 0, log() {} });
+      await insist(() => app.drain());
+      // A reminder creates the state stream.
+      await insist(() => app.enqueue(mails, null, { id: "reminder", delay: "1h" }));
+      await insist(() => app.cancel(mails, "reminder"));
+      await insist(() => app.enqueue(mails, null, { id: "mail" }));
+      for (const mishap of mishaps) await MISHAPS[mishap](name);
+      await insist(() => app.start());
+      const { failed } = await untilEmpty(app, name);
+      await app.close();
+      await broker.close();
+      expect({ attempts, failed }).toEqual({ attempts: expected, failed: expected.length > 0 ? 0 : 1 });
+    },
+  );
+});
