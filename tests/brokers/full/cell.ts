@@ -34,6 +34,7 @@ async function earlierWorker(broker, name, how) {
  *   - `connect()`, which returns a broker, `fill()` and `makeRoom()`. In workerd, the Worker's `bindings`.
  *   - `cause`, a pattern for the diagnosis and the log.
  *   - `mayStall`: true if the healthy jobs may wait too.
+ *   - `maxRepeats`: how often drains may repeat a job, if more than once.
  * @returns `"all end"`, `"healthy jobs run"` or `"named"`.
  */
 export async function checkCell(runnerName, writeName, way) {
@@ -87,7 +88,7 @@ export async function checkCell(runnerName, writeName, way) {
   expect(counts.map(({ failed }) => failed)).toEqual([write.ends === "failed" ? WRITING.length : 0, 0]);
   expect([...new Set(followed)].sort()).toEqual(write.follows ? WRITING : []);
   // A drain that ends takes its refused verdicts with it.
-  if (!isWorker) expect(Math.max(...repeats)).toBeLessThanOrEqual(1);
+  if (!isWorker) expect(Math.max(...repeats)).toBeLessThanOrEqual(way.maxRepeats ?? 1);
   else if (!way.mayStall) expect(repeats).toEqual(NUMBERS.map(() => 0));
   return outcome;
 }

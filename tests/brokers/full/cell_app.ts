@@ -5,6 +5,7 @@ import { sleep, WRITES } from "./writes.ts";
 export const NUMBERS = Array.from({ length: 9 }, (_, n) => n);
 /** These jobs need the write. The others are healthy. */
 export const WRITING = NUMBERS.filter((n) => n % 3 === 0);
+export const MAX_ATTEMPTS = 5;
 export const LEASE_MS = 4_000;
 
 export const nothingSeen = () => ({ effects: [], followed: [], log: [] });
@@ -24,7 +25,7 @@ export function cellApp({ write: writeName, name, options: more }, seen) {
   const options = { concurrency: 2, lease: LEASE_MS, ...write.options, ...more };
   const work = write.workflow
     ? queue(name).workflow(run, options)
-    : queue(name).handle(run, { ...options, backoff: { base: 300, max: 300 } });
+    : queue(name).handle(run, { maxAttempts: MAX_ATTEMPTS, ...options, backoff: { base: 300, max: 300 } });
   const log = (...line) =>
     void seen.log.push(JSON.stringify(line, (_, value) => (value instanceof Error ? value.message : value)));
   return { queues: [work, next], grace: 0, log };

@@ -1,6 +1,7 @@
 /** Each write that a job needs, with each way for NATS to be full. */
 import { expect } from "bun:test";
 import { checkCell } from "./cell.ts";
+import { MAX_ATTEMPTS } from "./cell_app.ts";
 import { startOwnNats, WAYS } from "./nats_ways.ts";
 import { WRITES } from "./writes.ts";
 
@@ -21,6 +22,8 @@ export async function checkNatsCell(runner, label, write) {
     name: "work",
     cause,
     mayStall,
+    // This queue has no state stream. So nothing keeps a job back whose dead letter was refused.
+    maxRepeats: write === "dead letter" && /^(dead|account|server)/.test(label) ? MAX_ATTEMPTS - 1 : undefined,
     connect: () => nats.connect(),
     bindings: { EDDY_BROKER: nats.server.url },
     async fill() {

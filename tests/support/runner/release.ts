@@ -22,6 +22,8 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   ai: ["surfaces/ai"],
   scenarios: ["brokers/scenarios", "explore/simulation"],
   redis: ["brokers/redis"],
+  "full-nats": ["brokers/full/nats_drains.test.ts", "brokers/full/nats_returned.test.ts"],
+  "full-redis": ["brokers/full/redis_drains.test.ts"],
   full: ["brokers/full"],
   "nats-keys": ["brokers/nats/keys", "brokers/nats/programs"],
   nats: ["brokers/nats"],
