@@ -27,29 +27,34 @@ describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) 
   const nats = natsForFile(undefined, { version });
 
   /** Claims like a worker of this release, until `isOver` holds for a claim's outcome. Then it dies. */
-  async function claim(name, { NatsBroker }, isOver) {
+  async function claim(name, { NatsBroker }, isOver, beforeDeath) {
     const broker = new NatsBroker({ url: nats.server.url });
     const opened = broker.queue(name, { ...LONG, leaseMs });
     await opened.open();
     await until("the job comes", async () => isOver(await take(opened).catch((error) => error)));
+    await beforeDeath?.();
     await broker.close();
+  }
+
+  const makeRoom = (name) => editStream(nats.operator, `EDDY_STATE_${name}`, () => ({ max_msgs: -1 }));
+  async function refuse(name, beforeDeath) {
+    await editStream(nats.operator, `EDDY_STATE_${name}`, ({ messages }) => ({ max_msgs: messages }));
+    await claim(name, RELEASES.today, (outcome) => /is full/.test(outcome.message), beforeDeath);
   }
 
   const isJob = (outcome) => outcome.length > 0;
   const MISHAPS = {
     crash: (name) => claim(name, RELEASES.today, isJob),
     "crash of 0.9.0": (name) => claim(name, RELEASES["0.9.0"], isJob),
-    async "no room"(name) {
-      const stream = `EDDY_STATE_${name}`;
-      await editStream(nats.operator, stream, ({ messages }) => ({ max_msgs: messages }));
-      await claim(name, RELEASES.today, (outcome) => /is full/.test(outcome.message));
-      await editStream(nats.operator, stream, () => ({ max_msgs: -1 }));
-    },
+    "no room": (name) => refuse(name).then(() => makeRoom(name)),
+    // The refused worker keeps trying to release the job, for half a lease.
+    "room at once": (name) => refuse(name, () => makeRoom(name).then(() => Bun.sleep(leaseMs / 2))),
   };
 
   // Each job fails once more, and then succeeds.
   test.each([
     [["crash", "no room", "no room"], "today", 3, [2, 3]],
+    [["crash", "no room", "room at once"], "today", 3, [2, 3]],
     [["crash", "no room", "crash"], "today", 4, [3, 4]],
     [["crash", "crash", "crash"], "today", 3, []],
     [["crash", "crash"], "0.9.0", 4, [3, 4]],

@@ -97,9 +97,10 @@ function placeFor(
   const unique = `m${message.info.streamSequence}-${message.info.delivered}-${kind}`;
   switch (verdict.kind) {
     case "release": {
-      const { waitsFor } = message;
+      const { waitsFor, envelope, received } = message;
       const kept: HeaderList = [
-        [HEADER.attempts, String(attempt - 1)],
+        // A takeover for this release may have corrected the count that the delivery was made with.
+        [HEADER.attempts, String(envelope.attemptsBefore + received - 1)],
         ...(suspect ? ([[HEADER.suspect, "1"]] as const) : []),
       ];
       if (waitsFor === undefined)
