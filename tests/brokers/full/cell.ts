@@ -11,6 +11,7 @@ const HEALTHY = NUMBERS.filter((n) => !WRITING.includes(n));
 /** Returns the diagnoses that the dashboard shows. */
 export async function diagnosesOf(app) {
   const response = await app.dashboard({ authorize: () => true })(new Request("http://localhost/v1/queues"));
+  if (!response.ok) throw new Error(await response.text());
   return (await response.json()).queues.flatMap(({ diagnosis }) => diagnosis ?? []);
 }
 
@@ -43,7 +44,8 @@ export async function checkCell(runnerName, writeName, way) {
   const cell = { write: writeName, name: way.name };
   const options = cellApp(cell, nothingSeen());
   const [work, next] = options.queues;
-  const app = createJobs({ broker: () => way.connect(), ...options });
+  // This app only enqueues and looks. Its requests may be slow while many cells run.
+  const app = createJobs({ broker: () => way.connect(), ...options, requestTimeout: "20s" });
   await using _ = { [Symbol.asyncDispose]: () => app.close() };
   await app.drain();
   for (const n of NUMBERS) await app.enqueue(work, { n, text: TEXT }, write.enqueue?.(n));
