@@ -16,12 +16,12 @@ export function isStopping(record: JobRecord | undefined): boolean {
   return record?.wasHeld === true && record.isInTurn === true;
 }
 
-export function noteStopping(
+export async function noteStopping(
   { store }: NatsQueueState,
   api: JetStreamApi,
   { message, wasHeld }: JobRecord,
 ): Promise<void> {
-  return store.put(api, `${STOPPING}.${wasHeld ? "held" : "ready"}.${message?.sequence}`, null);
+  await store.put(api, `${STOPPING}.${wasHeld ? "held" : "ready"}.${message?.sequence}`, null);
 }
 
 export async function countStopping(

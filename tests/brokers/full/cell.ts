@@ -65,7 +65,8 @@ export async function checkCell(runnerName, writeName, way) {
       hasRunHealthy: HEALTHY.every((n) => effects.includes(n)),
       // Only the earlier worker learns that its release was refused.
       isLogged: write.before === "stops" || way.cause.test(log.join()),
-      full: (await diagnosesOf(app)).find(({ cause }) => cause === "full")?.message,
+      // On SQLite, only the connection that was refused may know.
+      full: (await diagnosesOf(runner.app ?? app)).find(({ cause }) => cause === "full")?.message,
       counts,
       effects,
       followed,

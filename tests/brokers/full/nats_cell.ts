@@ -23,7 +23,8 @@ export async function checkNatsCell(runner, label, write) {
     cause,
     mayStall,
     // This queue has no state stream. So nothing keeps a job back whose dead letter was refused.
-    maxRepeats: write === "dead letter" && /^(dead|account|server)/.test(label) ? MAX_ATTEMPTS - 1 : undefined,
+    maxRepeats:
+      write === "dead letter" && /^(dead|account|server)/.test(label) ? MAX_ATTEMPTS - 1 : undefined,
     connect: () => nats.connect(),
     bindings: { EDDY_BROKER: nats.server.url },
     async fill() {

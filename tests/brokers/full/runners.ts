@@ -53,7 +53,7 @@ export const RUNNERS = {
     const seen = nothingSeen();
     const jobs = createJobs({ broker: () => connect(), ...cellApp(app, seen) });
     await jobs.start();
-    return { seen: () => seen, [Symbol.asyncDispose]: () => jobs.close() };
+    return { app: jobs, seen: () => seen, [Symbol.asyncDispose]: () => jobs.close() };
   },
   /** Each drain has an app of its own, as in a new process. */
   crons(app, { connect }) {
