@@ -163,7 +163,9 @@ export class UpstashModel {
 
   async #respond(request: Request): Promise<Response> {
     if (request.url.includes("/subscribe/")) return new Response(null, { status: 404 });
-    const body = (await request.json()) as Command | Command[];
+    const body = (await request.json().catch(() => undefined)) as Command | Command[] | undefined;
+    // On a busy machine, a client may give up before its body is read.
+    if (body === undefined) return new Response(null, { status: 400 });
     const sender = request.headers.get("authorization") ?? "";
     const inTurn = (command: Command) => {
       const reply = this.#turn.then(() =>
