@@ -30,7 +30,11 @@ async function program(
 ) {
   const warnings: string[] = [];
   const onWarning = (text: string) => warnings.push(text);
-  const opened = await nats.open(name, { onWarning, ...options }, { dedupeWindowMs, ...settings });
+  const opened = await nats.open(
+    name,
+    { onWarning, keepIds: false, ...options },
+    { dedupeWindowMs, ...settings },
+  );
   const enqueue = (id: string) => opened.enqueue(crypto.randomUUID(), [job(id, { dedupe: true })]);
   return { opened, warnings, enqueue };
 }
