@@ -578,6 +578,14 @@ export interface MovedBatch {
   readonly jobs: readonly MovedJob[];
 }
 
+/** The options of a find. They matter only if jobs share an id, and an adapter may ignore them. */
+export interface FindOptions {
+  /** True to prefer the last of several held jobs, or of several dead letters. */
+  readonly newestFirst?: boolean | undefined;
+  /** True if another job with this id was just found. The broker may leave out jobs without `dedupe`. */
+  readonly isFurther?: boolean | undefined;
+}
+
 /** The options of a peek. */
 export interface PeekOptions {
   /** If false, bodies may be empty. Default true. */
@@ -728,10 +736,8 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
    * Returns the job with this id, if it is in one of the states. Default all. If an id was used again, a job
    * that has not ended comes first, then a dead letter. Like `cancel` and `runNow`, it should not scan the
    * queue, not even for an absent id: `jobs.result` polls with it.
-   *
-   * @param newestFirst true to prefer the last of several held jobs, or of several dead letters.
    */
-  find?(id: string, states?: readonly JobState[], newestFirst?: boolean): Promise<PeekedJob | undefined>;
+  find?(id: string, states?: readonly JobState[], options?: FindOptions): Promise<PeekedJob | undefined>;
 
   /**
    * Deletes the job with this id, whatever its state, except `done`. Returns the state that it was in. The id

@@ -17,6 +17,7 @@ export type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  FindOptions,
   FollowUp,
   HistoryWrite,
   JobState,

@@ -7,6 +7,7 @@ import type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  FindOptions,
   GroupChange,
   GroupQuery,
   JobListener,
@@ -159,7 +160,7 @@ export class MemoryQueue implements BrokerQueue {
   async find(
     id: string,
     states: readonly JobState[] = ALL_STATES,
-    newestFirst?: boolean,
+    { newestFirst }: FindOptions = {},
   ): Promise<PeekedJob | undefined> {
     const group = states.includes("delayed") ? this.#groupHolding(id) : undefined;
     return group !== undefined

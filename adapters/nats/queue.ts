@@ -5,6 +5,7 @@ import type {
   ClaimRequest,
   ClearedState,
   Enqueued,
+  FindOptions,
   GroupChange,
   GroupQuery,
   JobListener,
@@ -196,9 +197,9 @@ export class NatsQueue implements BrokerQueue {
   async find(
     id: string,
     states?: readonly JobState[],
-    newestFirst?: boolean,
+    options?: FindOptions,
   ): Promise<PeekedJob | undefined> {
-    return this.#parts.tracking.singleJobs.find(await this.#api("find"), id, states, newestFirst);
+    return this.#parts.tracking.singleJobs.find(await this.#api("find"), id, states, options);
   }
 
   async watchJob(id: string, listener: JobListener): Promise<Watch> {

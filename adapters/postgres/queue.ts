@@ -8,6 +8,7 @@ import type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  FindOptions,
   GroupChange,
   GroupQuery,
   JobListener,
@@ -234,7 +235,7 @@ export class PostgresQueue implements BrokerQueue {
   async find(
     id: string,
     states: readonly JobState[] = ALL_STATES,
-    newestFirst?: boolean,
+    { newestFirst }: FindOptions = {},
   ): Promise<PeekedJob | undefined> {
     const { reply, bodies } = await this.#call<unknown>("find", { id, states, newestFirst });
     return readPeeked(reply, bodies)[0];

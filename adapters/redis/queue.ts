@@ -8,6 +8,7 @@ import type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  FindOptions,
   GroupChange,
   GroupQuery,
   JobListener,
@@ -307,10 +308,10 @@ export class RedisQueue implements BrokerQueue {
   async find(
     id: string,
     states: readonly JobState[] = ALL_STATES,
-    newestFirst?: boolean,
+    options?: FindOptions,
   ): Promise<PeekedJob | undefined> {
     const hasPipeline = this.#client.runAll !== undefined && !this.#client.lacksPipeline;
-    const search = { id, states, newestFirst };
+    const search = { id, states, ...options };
     const { state, details } = hasPipeline
       ? await this.#findTogether(search)
       : ((await this.#searchAll("find", [search]))[0] as Searched);

@@ -7,6 +7,7 @@ import type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  FindOptions,
   GroupChange,
   GroupQuery,
   JobListener,
@@ -269,7 +270,7 @@ export class SqliteQueue implements BrokerQueue {
   async find(
     id: string,
     states: readonly JobState[] = ALL_STATES,
-    newestFirst?: boolean,
+    { newestFirst }: FindOptions = {},
   ): Promise<PeekedJob | undefined> {
     return this.#read("find", (tables, now) => {
       const group = states.includes("delayed") && groupHolding(tables, this.name, id, now);

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import type { JobState, PeekedJob } from "../broker.ts";
+import type { FindOptions, JobState, PeekedJob } from "../broker.ts";
 import { UNIQUE_HEADER } from "../define/checked.ts";
 import { isRun } from "./saved.ts";
 
-export type Find = (states?: readonly JobState[], newestFirst?: boolean) => Promise<PeekedJob | undefined>;
+export type Find = (states?: readonly JobState[], options?: FindOptions) => Promise<PeekedJob | undefined>;
 
 /** The order in which a broker prefers states. */
 const PRECEDENCE: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
@@ -32,9 +32,8 @@ export async function lastActive(find: Find): Promise<PeekedJob | undefined> {
 }
 
 /** Returns the newest job. Only with `unique` can a job be enqueued before the previous one has ended. */
-export async function newest(given: Find): Promise<PeekedJob | undefined> {
-  const find: Find = (states) => given(states, true);
-  const first = await current(find);
+export async function newest(find: Find): Promise<PeekedJob | undefined> {
+  const first = await current((states) => find(states, { newestFirst: true }));
   if (first === undefined || !(UNIQUE_HEADER in first.headers)) return orDoneLater(find, first);
   let job = first;
   for (let other: PeekedJob | undefined = first; other; other = await nextAfter(find, other))
@@ -54,7 +53,8 @@ async function orDoneLater(find: Find, job: PeekedJob | undefined): Promise<Peek
 }
 
 async function nextAfter(find: Find, { state }: PeekedJob): Promise<PeekedJob | undefined> {
-  return state === "done" ? undefined : find(PRECEDENCE.slice(PRECEDENCE.indexOf(state) + 1));
+  const later = PRECEDENCE.slice(PRECEDENCE.indexOf(state) + 1);
+  return later.length === 0 ? undefined : find(later, { newestFirst: true, isFurther: true });
 }
 
 /** Within one millisecond, the job that has begun is the older one: it had to free the id. */

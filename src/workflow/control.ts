@@ -53,18 +53,23 @@ export interface ChangedJob {
 const WAITING: readonly RunStatus[] = ["ready", "sleeping", "waiting", "retrying"];
 /** A call that takes this long may have waited for a failover. */
 const MIN_FAILOVER_MS: number = 1_000;
-/** In this order, NATS looks only at the jobs that it can cancel, and searches no stream. */
-const CANCELLABLE: readonly JobState[] = ["delayed", "ready", "held"];
+/** The states of unfinished jobs. The furthest comes first. */
+const UNFINISHED: readonly JobState[] = ["held", "ready", "delayed"];
+/** A cancel ends so many jobs even if they seem younger than the call, because clocks can differ. */
+const MAX_YOUNG_JOBS: number = 3;
 
-/** Cancels every unfinished job with this id. Returns the one that was furthest. */
+/** Cancels every unfinished job that had this id at the call. Returns the one that was furthest. */
 export async function cancelAll(target: ControlTarget, id: string): Promise<ChangedJob> {
-  const rankOf = ({ was }: ChangedJob): number => CANCELLABLE.indexOf(was as JobState);
+  const rankOf = ({ was }: ChangedJob): number => UNFINISHED.indexOf(was as JobState);
+  const startedAt = target.platform.wallNow();
   let last = await cancelJob(target, id);
   let furthest = last;
   // A run stays until a worker has ended it. Without the lookup, a further cancel could delete a dead letter.
-  while (!last.run && rankOf(last) >= 0 && (await target.queue.find?.(storedId(id), CANCELLABLE))) {
+  for (let ended = 1; !last.run && rankOf(last) >= 0; ended += 1) {
+    const next = await target.queue.find?.(storedId(id), UNFINISHED, { isFurther: true });
+    if (next === undefined || (ended >= MAX_YOUNG_JOBS && next.enqueuedAt > startedAt)) break;
     last = await cancelJob(target, id);
-    if (rankOf(last) > rankOf(furthest)) furthest = last;
+    if (rankOf(last) >= 0 && rankOf(last) < rankOf(furthest)) furthest = last;
   }
   return furthest;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { JobState, PeekedJob } from "../../../src/broker.ts";
+import type { FindOptions, JobState, PeekedJob } from "../../../src/broker.ts";
 import { BrokerError } from "../../kit/core.ts";
 import { type GroupRecord, UNFINISHED } from "../../kit/groups.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
@@ -14,7 +14,7 @@ import type { UniqueIds } from "../ids/unique_ids.ts";
 import { hasOwnId, identifyStored, type Location } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
-import { hasEnded, isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
+import { isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
 import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
@@ -36,10 +36,9 @@ type FoundNatsJob = { readonly state: JobState } & (
   | { readonly kind: "done"; readonly job: PeekedJob }
 );
 
-/** True for the lookups of `maxDelay`, a cancel, and a schedule that skips overlaps. Their jobs have records. */
+/** True for the lookups of `maxDelay` and of a schedule that skips overlaps. Their jobs all have records. */
 function needsNoScan(id: string, states: readonly JobState[]): boolean {
-  const asked = states.join();
-  return asked.startsWith("delayed,ready") || (isOccurrenceId(id) && asked === "held,ready,delayed");
+  return states.join() === (isOccurrenceId(id) ? "held,ready,delayed" : "delayed,ready");
 }
 
 export class Lookup {
@@ -78,14 +77,14 @@ export class Lookup {
     api: JetStreamApi,
     id: string,
     states: readonly JobState[] = ALL,
-    newestFirst = false,
+    options: FindOptions = {},
   ): Promise<FoundNatsJob | undefined> {
     const entries = await this.#entriesOf(api, id, states);
     const isPurged = await Promise.all(entries.map((entry) => this.#isPurged(api, entry)));
     // A purged job comes last, so that it hides no later job with its id.
     const others = entries.filter((_, at) => !isPurged[at]);
-    const found = await this.#find(api, id, states, others, newestFirst);
-    return found ?? (isPurged.includes(true) ? this.#find(api, id, states, entries) : undefined);
+    const found = await this.#find(api, id, states, others, options);
+    return found ?? (isPurged.includes(true) ? this.#find(api, id, states, entries, options) : undefined);
   }
 
   /** Each replaced job leaves a tombstone for a while. Their id's note leads past them. */
@@ -110,7 +109,7 @@ export class Lookup {
     id: string,
     states: readonly JobState[],
     entries: readonly JobEntry[],
-    newestFirst = false,
+    { newestFirst, isFurther }: FindOptions,
   ): Promise<FoundNatsJob | undefined> {
     const { store, dedupeWindowMs } = this.#queue;
     const oldestFirst = entries.toSorted(
@@ -122,7 +121,8 @@ export class Lookup {
         .filter((one) => one?.state === state && states.includes(state))
         .at(newestFirst && (state === "held" || state === "dead") ? -1 : 0);
     const unfinished = UNFINISHED.map(tracked).find(Boolean);
-    if (unfinished !== undefined || needsNoScan(id, states)) return unfinished;
+    const needsOnlyRecords = needsNoScan(id, states) || (isFurther && !states.includes("done"));
+    if (unfinished !== undefined || needsOnlyRecords) return unfinished;
 
     const [kept, group] = await Promise.all([
       this.#results.find(api, id),
@@ -138,10 +138,7 @@ export class Lookup {
       if (entry && isSettling(entry.value)) return { kind: "tracked", state: "held", entry };
     }
     const { index, keepIds } = this.#queue.options;
-    // While a job with `unique` is in the queue, the others with its id have records too.
-    const isUnique =
-      states.join() !== "dead" && entries.some(({ value }) => value.unique && !hasEnded(value));
-    const isOnlyJob = isUnique || uids.some((uid) => index || !hasOwnId(uid) || (keepIds && hasKeptId(uid)));
+    const isOnlyJob = isFurther || uids.some((uid) => index || !hasOwnId(uid) || (keepIds && hasKeptId(uid)));
     let isCertain = true;
     const scanned = async (scan: Scan, among: readonly JobState[]): Promise<FoundNatsJob | undefined> => {
       if (isOnlyJob || !among.some((state) => states.includes(state))) return undefined;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { JobState, PeekedJob, Signal, SignalResult } from "../../../src/broker.ts";
+import type { FindOptions, JobState, PeekedJob, Signal, SignalResult } from "../../../src/broker.ts";
 import { NotSupportedError } from "../../kit/core.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
@@ -54,12 +54,12 @@ export class NatsSingleJobs {
     api: JetStreamApi,
     id: string,
     states?: readonly JobState[],
-    newestFirst?: boolean,
+    options?: FindOptions,
   ): Promise<PeekedJob | undefined> {
     const { queue, lookup, records } = this.#deps;
     let before: number | undefined;
     for (;;) {
-      const found = await lookup.find(api, id, states, newestFirst);
+      const found = await lookup.find(api, id, states, options);
       if (found === undefined || found.kind === "done") return found?.job;
       if (found.kind === "pending") return shownPending(found.group);
       const stored =
@@ -139,7 +139,7 @@ export class NatsSingleJobs {
     const { queue, lookup, records, groups } = this.#deps;
     let found = await lookup.find(api, id);
     if (found?.kind === "tracked" && found.state !== "delayed" && found.entry.value.unique)
-      found = (await lookup.find(api, id, ["delayed"])) ?? found;
+      found = (await lookup.find(api, id, ["delayed"], { isFurther: true })) ?? found;
     if (found?.kind === "pending") await groups.send(api, messageForPending(found.group, "runNow"));
     // A job that is due counts as ready. Waking it would let it pass those that came due before it.
     const isParked = found?.state === "delayed" || found?.state === "dead";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { JobState } from "../../../src/broker.ts";
+import type { FindOptions, JobState } from "../../../src/broker.ts";
 import { type ScriptCaller, stepsFor } from "../connection/steps.ts";
 import { BUILD_INDEX, SEARCH } from "../scripts/mod.ts";
 
@@ -13,10 +13,9 @@ const MAX_INDEX_STEPS = 20;
 /** The place in a reply of `SEARCH` that asks for an index. */
 const NEEDS_INDEX = -1;
 
-export interface Search {
+export interface Search extends FindOptions {
   readonly id: string;
   readonly states: readonly JobState[];
-  readonly newestFirst?: boolean | undefined;
   /** The script's further arguments. */
   readonly more?: readonly string[] | undefined;
 }
@@ -35,17 +34,13 @@ export async function searchByIds(
   const all = searches.map((search) => ({ ...search, reply: ["ok", 1, 0] as unknown[] }));
   for (let [left, mayScan] = [all, false]; left.length > 0; ) {
     const share = String(Math.floor(maxBytes / left.length));
-    const steps = left.map(({ id, states, newestFirst, reply: [, place, skipped], more = [] }, at) => [
-      ...[
-        verb,
-        id,
-        states.join(" ") + (newestFirst ? " newest" : ""),
-        String(place),
-        String(skipped),
-        mayScan ? "1" : "",
+    const steps = left.map(
+      ({ id, states, newestFirst, isFurther, reply: [, place, skipped], more = [] }, at) => [
+        ...[verb, id, states.join(" ") + (newestFirst ? " newest" : "") + (isFurther ? " further" : "")],
+        ...[String(place), String(skipped), mayScan ? "1" : ""],
+        ...(at > 0 ? [share] : more),
       ],
-      ...(at > 0 ? [share] : more),
-    ]);
+    );
     const replies = await run.all(SEARCH, steps);
     const needsIndex = !mayScan && replies.some(([, next]) => next === NEEDS_INDEX);
     for (const [at, search] of left.entries()) {

@@ -7,6 +7,7 @@ import { eventually } from "../../support/eventually.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { tapped } from "../../support/nats_tap.ts";
+import { until } from "../../support/until.ts";
 
 const [redis, nats] = await Promise.all([startRedisOverHttp(), startNats()]);
 afterAll(() => Promise.all([redis.stop(), nats.stop()]));
@@ -129,4 +130,52 @@ test("a wait for a job that fails like the one before it gets the new failure", 
   await app.add("dead");
   await jobs.enqueue(work, "dead", { id: "a", delay: 300 });
   await expect(jobs.result(work, "a")).rejects.toMatchObject({ name: "JobFailedError" });
+});
+
+test.each([
+  ["delayed", "untilDone", "cancel"],
+  ["held", "latest", "find"],
+  ["held", "latest", "cancel"],
+])(
+  "behind a backlog on Redis, a %s job with unique %s takes two requests to %s",
+  async (state, unique, call) => {
+    await using app = appOn(() => redis.connect());
+    const { jobs, work, own } = app;
+    await app.add(state, { unique });
+    await jobs.pauseQueue(work);
+    for (let n = 0; n < 5; n += 1) await jobs.enqueueMany(work, Array(1_000).fill({ body: "ready" }));
+    const before = own.requests;
+    await jobs[call](work, "a");
+    expect(own.requests - before).toBe(2);
+  },
+);
+
+test("a cancel ends many running jobs, and returns while a producer keeps using their id", async () => {
+  const gate = Promise.withResolvers();
+  let [started, added] = [0, 0];
+  const work = queue("busy").handle(() => ++started && gate.promise, { concurrency: 6 });
+  const other = createJobs({ queues: [work], broker: () => redis.connect(), log() {} });
+  const add = (delay) => other.enqueue(work, null, { id: "a", unique: "latest", delay });
+  await other.start();
+  for (let n = 1; n <= 6; n += 1) await add(0).then(() => until("it runs", () => started === n));
+
+  // Each lookup of the cancel finds that the id was used again.
+  const broker = redis.connect();
+  const open = broker.queue.bind(broker);
+  broker.queue = (...args) => {
+    const opened = open(...args);
+    const find = opened.find.bind(opened);
+    opened.find = async (...query) => {
+      await Bun.sleep(2);
+      if (++added < 100) await add("1h");
+      return find(...query);
+    };
+    return opened;
+  };
+  const jobs = createJobs({ queues: [work], broker: () => broker, log() {} });
+  expect(await jobs.cancel(work, "a")).toBe("held");
+  expect(added).toBeLessThan(20);
+  expect(await other.counts(work)).toMatchObject({ running: 0, delayed: 1 });
+  gate.resolve();
+  await Promise.all([jobs.close(), other.close()]);
 });

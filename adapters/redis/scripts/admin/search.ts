@@ -66,10 +66,10 @@ end
 /**
  * Searches for one job by its id, and then finds, cancels, runs or signals it.
  *
- * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search, and
- * `newest` for `newestFirst`; the number of the place to start at; how many jobs to skip there; `1` to read long places that have no index; the name,
- * the value and the reserve of a signal. A find may end with the most bytes to return. For a larger job, its
- * reply says to start again.
+ * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search, with `newest`
+ * and `further` for the `FindOptions`; the number of the place to start at; how many jobs to skip there; `1`
+ * to read long places that have no index; the name, the value and the reserve of a signal. A find may end
+ * with the most bytes to return. For a larger job, its reply says to start again.
  *
  * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
  * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
@@ -164,8 +164,10 @@ end
 -- If no unfinished job holds the id, an ended one saves the search. That could miss a job without dedupe,
 -- which must not lose a signal or a cancel.
 local group = wants('delayed') and group_holding(id)
-local known = not group and deed ~= 'signal' and deed ~= 'cancel' and is_id_free() and ended()
-if known then return known end
+if not group and deed ~= 'signal' and deed ~= 'cancel' and is_id_free() then
+  local known = ended()
+  if known or wants('further') then return known or {'ok', 0, 0} end
+end
 
 -- Searches one place. Returns the job or nil, true unless there is more to read, its field and its index.
 local seen = {jobs = 0, bytes = 0}
