@@ -53,12 +53,12 @@ export interface ChangedJob {
 const WAITING: readonly RunStatus[] = ["ready", "sleeping", "waiting", "retrying"];
 /** A call that takes this long may have waited for a failover. */
 const MIN_FAILOVER_MS: number = 1_000;
-/** The states of unfinished jobs. The furthest comes first. */
+/** The states of unfinished jobs, from running to not yet due. */
 const UNFINISHED: readonly JobState[] = ["held", "ready", "delayed"];
-/** A cancel ends so many jobs even if they seem younger than the call, because clocks can differ. */
+/** Clocks can differ, so a cancel ends this many jobs even if they seem to be enqueued after the call. */
 const MAX_YOUNG_JOBS: number = 3;
 
-/** Cancels every unfinished job that had this id at the call. Returns the one that was furthest. */
+/** Cancels every unfinished job that had this id at the call. Returns the most advanced one. */
 export async function cancelAll(target: ControlTarget, id: string): Promise<ChangedJob> {
   const rankOf = ({ was }: ChangedJob): number => UNFINISHED.indexOf(was as JobState);
   const startedAt = target.platform.wallNow();

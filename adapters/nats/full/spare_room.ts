@@ -1,9 +1,9 @@
 /**
  * Room for the verdict of a job that has come back.
  *
- * A drain that ends takes its refused verdicts with it, and the server delivers their jobs again. A full
- * storage often has a gap that takes a job's record, but not its result or its follow-up. That job would run
- * in each drain.
+ * If a drain ends before the server accepts a verdict, the server delivers that job again. A nearly full
+ * storage often has room for the job's record, but not for its result or its follow-up. Without this check,
+ * the job would run in each drain.
  *
  * @module
  */
