@@ -34,10 +34,14 @@ export async function peekJobs(
   const wanted = JSON.stringify((isKey ? search : lowerCase(search)).toWellFormed());
   const most = Math.min(Math.floor(limit), MAX_PEEKED);
   const width = state === "delayed" ? 2 : 1;
+  // Jobs move forward between two steps, as others are claimed or come due. So these read the last ones again.
+  const rereads = isKey || (state === "delayed" && !search);
   const found: string[] = [];
+  const listed = new Set<string>();
+  let reread = 0;
   let [skipped, stride, left, lastBytes, scale] = [0, 0, 1, 0, isKey ? KEY_SEARCH_SCALE : 1];
   while (left > 0 && found.length < most * width) {
-    const missing = most - found.length / width;
+    const missing = most - found.length / width + (isKey ? 0 : reread);
     const listedBytes = kept === WHOLE ? maxBytes : MAX_READ_BYTES;
     const readBytes = Math.min(search ? scale * SEARCH.bytesPerStep : listedBytes, MAX_READ_BYTES);
     const argsOf = (before: number): string[] =>
@@ -50,9 +54,11 @@ export async function peekJobs(
     for (const args of steps) args.push(String(Math.floor(maxBytes / steps.length)));
     for (const reply of await run.all(PEEK, steps)) {
       const [, records, seen, unseen, bytes] = reply as [string, string[], number, number, number];
-      found.push(...records);
-      // Claims move the jobs forward meanwhile. So a search for a key reads the last ones again.
-      const passed = Math.ceil(seen * (isKey ? 0.9 : 1));
+      for (let at = 0; at < records.length; at += width)
+        if (width === 1 || listed.size < listed.add(records[at] as string).size)
+          found.push(...records.slice(at, at + width));
+      const passed = Math.ceil(seen * (rereads ? 0.9 : 1));
+      reread = seen - passed;
       const isAsPlanned = passed === stride;
       [skipped, stride, left, lastBytes] = [skipped + passed, passed, unseen, bytes];
       if (!isAsPlanned) break;
