@@ -546,6 +546,8 @@ export interface PeekedJob {
   readonly body: RawBody;
   /** When a delayed job is due. */
   readonly dueAt?: number;
+  /** Set if the broker would refuse to cancel or delete this job. */
+  readonly cannotCancel?: true;
   /** Why a job became a dead letter. */
   readonly error?: string;
   /** When a job became a dead letter. */

@@ -131,7 +131,8 @@ export class RedisQueue implements BrokerQueue {
   #heldUpClaims = 0;
   readonly #listLengths: ListLengths = new Map();
   readonly #deleteTogether = joinCalls(MAX_DELETED_AT_ONCE, (ids: readonly string[]) => this.#deleteAll(ids));
-  readonly #findTogether = joinCalls(MAX_STEPS, (all: readonly Search[]) => this.#searchAll("find", all));
+  readonly #find = this.#sharingPipelines("find");
+  readonly #runNow = this.#sharingPipelines("runNow");
 
   constructor(name: string, settings: QueueSettings, connection: RedisConnection) {
     const { options } = connection;
@@ -304,17 +305,12 @@ export class RedisQueue implements BrokerQueue {
     return redriveJobs(this.#caller("redrive"), limit, ids);
   }
 
-  /** Calls that are made together share a pipeline, if the server has those. */
   async find(
     id: string,
     states: readonly JobState[] = ALL_STATES,
     options?: FindOptions,
   ): Promise<PeekedJob | undefined> {
-    const hasPipeline = this.#client.runAll !== undefined && !this.#client.lacksPipeline;
-    const search = { id, states, ...options };
-    const { state, details } = hasPipeline
-      ? await this.#findTogether(search)
-      : ((await this.#searchAll("find", [search]))[0] as Searched);
+    const { state, details } = await this.#find({ id, states, ...options });
     return state && readPeeked(state, details.map(String))[0];
   }
 
@@ -357,9 +353,9 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async runNow(id: string): Promise<JobState | undefined> {
-    const { state } = await this.#search("runNow", id, ALL_STATES);
+    const { state } = await this.#runNow({ id, states: ALL_STATES });
     // The next job with this id may be delayed already. See `NewJob.unique`.
-    if (state === "held") return (await this.#search("runNow", id, ["delayed"])).state ?? state;
+    if (state === "held") return (await this.#runNow({ id, states: ["delayed"] })).state ?? state;
     if (state === "dead") await this.redrive({ ids: [id], limit: 1 });
     return state;
   }
@@ -453,9 +449,18 @@ export class RedisQueue implements BrokerQueue {
     await deliverMessages(this.#caller(verb), queues).catch(() => {});
   }
 
+  /** Returns a search whose concurrent calls share a pipeline, if the server has those. */
+  #sharingPipelines(verb: "find" | "runNow"): (search: Search) => Promise<Searched> {
+    const together = joinCalls(MAX_STEPS, (all: readonly Search[]) => this.#searchAll(verb, all));
+    return async (search) =>
+      this.#client.runAll !== undefined && !this.#client.lacksPipeline
+        ? together(search)
+        : ((await this.#searchAll(verb, [search]))[0] as Searched);
+  }
+
   /** Carries out a call for one job. */
   async #search(
-    verb: "find" | "cancel" | "runNow" | "signal" | "deleteDead",
+    verb: "cancel" | "signal" | "deleteDead",
     id: string,
     states: readonly JobState[],
     more?: readonly string[],

@@ -115,7 +115,8 @@ function mayHaveChanged({ method }: Request, { ok, status }: Response): boolean 
 
 /** True if the request may have added or released jobs. Cancelling or clearing may complete a group. */
 function mayHaveBroughtWork(request: Request, response: Response): boolean {
-  const paths = /\/(?:jobs|batch|run-now|redrive|resume|cancel|clear|limits|trigger|signals\/[^/]+)$/;
+  const paths =
+    /\/(?:jobs|batch|run-now|retry-now|redrive|resume|cancel|clear|limits|trigger|signals\/[^/]+)$/;
   return mayHaveChanged(request, response) && paths.test(new URL(request.url).pathname);
 }
 

@@ -158,10 +158,10 @@ function splitWhere<T>(items: readonly T[], beginsPart: (item: T, last: readonly
 }
 
 /** Rejects only when all calls have ended, so that no job changes after the caller has seen the error. */
-async function forAll(
-  group: readonly PeekedJob[],
-  call: (job: PeekedJob) => Promise<Refusal>,
-): Promise<Refusal[]> {
+export async function forAll<Job, Result>(
+  group: readonly Job[],
+  call: (job: Job) => Promise<Result>,
+): Promise<Result[]> {
   const calls = group.map(call);
   await Promise.allSettled(calls);
   return Promise.all(calls);

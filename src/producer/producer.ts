@@ -66,6 +66,7 @@ import {
 } from "./queue_control.ts";
 import type { Redriven } from "./redrive.ts";
 import { type EnqueueFailure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
+import { allRetries, retryPage } from "./retry_now.ts";
 import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "./run_queries.ts";
 import { SharedRequests } from "./shared_requests.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
@@ -484,6 +485,12 @@ export class Producer {
   /** Runs dead letters again, and resumes the failed runs that allow it. */
   async redrive(queue: QueueName, options: RedriveOptions = {}): Promise<Redriven> {
     return redriveQueue(await this.#whole(queue), options);
+  }
+
+  /** Ends the backoff of each job and step that waits for a retry. Attempts and limits stay. */
+  async retryNow(queue: QueueName): Promise<BulkResult> {
+    const target = await this.#whole(queue);
+    return allRetries((cursor) => retryPage(target, cursor));
   }
 
   /** Deletes the jobs in these states, and returns how many. Runs are not undone. */

@@ -10,6 +10,7 @@ import { shownValue } from "../define/shown_value.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { shownHeaders } from "../job/groups/headers.ts";
 import { readSaved, sendersHeaders, triedOf } from "../job/saved.ts";
+import { statusOf } from "../job/status.ts";
 import { type JobWait, waitingFor } from "../job/waits/details.ts";
 import { toBase64 } from "../util/base64.ts";
 import { type RunDetails, runOf } from "../workflow/journal/details.ts";
@@ -64,6 +65,8 @@ function withShownValues<T extends { readonly value?: unknown }>(items: readonly
 const LISTED_WAITS = 10;
 
 export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" | "signals"> {
+  /** Why a job became a dead letter, or why it waits for a retry. */
+  readonly error?: string;
   /** The first of the job's `waitCount` waits. */
   readonly waitingFor?: readonly JobWait[];
   readonly waitCount?: number;
@@ -85,8 +88,19 @@ export function listedJob(peeked: PeekedJob, withBody: ShownBodies): Record<stri
   const listed: ListedJob = waits
     ? { ...job, waitingFor: waits.slice(0, LISTED_WAITS), waitCount: waits.length }
     : job;
-  const run = runOf(job, readSaved(peeked.saved));
-  return shownWithBody({ ...listed, ...triedOf(peeked), ...(run && { run }), body: job.body }, withBody);
+  const saved = readSaved(peeked.saved);
+  const run = runOf(job, saved);
+  const error = waitsForRetry(peeked) && (run ? saved.listing?.error : saved.failure?.message);
+  const known = { ...triedOf(peeked), ...(run && { run }), ...(error && { error }) };
+  return shownWithBody({ ...listed, ...known, body: job.body }, withBody);
+}
+
+/** True for a job or a run in a backoff. A free retry leaves no attempt behind, but a list of failures. */
+export function waitsForRetry(job: PeekedJob): boolean {
+  if (job.state !== "delayed") return false;
+  const saved = readSaved(job.saved);
+  const attempts = job.attempts || Number((saved.failure ?? saved.failures) !== undefined);
+  return statusOf({ ...job, attempts, waitingFor: waitingFor(job), run: runOf(job, saved) }) === "retrying";
 }
 
 /** Returns a page of the jobs in one state, as lists show them. */

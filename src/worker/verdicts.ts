@@ -161,6 +161,8 @@ function withOwnWork(
   }
   if (verdict.kind === "retry" && !verdict.isFree && job.attempt === 1 && !context.isWorkflow)
     job.work.setTriedSince(Math.round(platform.wallNow() - ranMs));
+  if (verdict.kind === "retry" && verdict.isFree && outcome.kind === "retry" && verdict.delayMs > 0)
+    job.work.setTried();
   if (verdict.kind === "dead" && job.delivery.saved !== undefined)
     job.work.endTries(job.attempt === context.options.maxAttempts ? platform.wallNow() : undefined);
   if (verdict.kind === "dead" && (job.steps !== undefined || job.delivery.saved !== undefined))

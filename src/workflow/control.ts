@@ -130,8 +130,13 @@ export async function runJobNow(target: ControlTarget, id: string): Promise<Chan
   if (run?.status === "failed") return { was: await redrive(target, run.job), run: run.status };
   if (run === undefined || !hasBegun(run) || !WAITING.includes(run.status))
     return { was: await target.queue.runNow?.(storedId(id)), run: run?.status };
-  await request(target, id, "now");
+  await endDelays(target, id);
   return { was: run.job.state, run: run.status };
+}
+
+/** Asks a run to end its sleeps and backoffs. Returns false if it has ended. */
+export async function endDelays(target: ControlTarget, id: string): Promise<boolean> {
+  return (await request(target, id, "now")) === "delivered";
 }
 
 async function redrive({ queue, platform }: ControlTarget, job: PeekedJob): Promise<JobState | undefined> {

@@ -32,6 +32,7 @@ function appOn(broker, options = {}) {
   const name = `q${apps++}`;
   const work = queue(name).handle(
     ({ body }) => {
+      if (body === "retry") throw new Error("Status 503");
       if (body === "fail") throw new PermanentError("Refused");
     },
     { ...WIDE, ...options },
@@ -122,6 +123,15 @@ const TABLE: Record<string, Row> = {
     most: [10, 80],
     before: (app) => app.addWithIds(),
     call: async ({ jobs, work }) => expect(await jobs.clear(work, { state: "delayed" })).toBe(COUNT),
+  },
+  retryNow: {
+    most: [12, 60],
+    options: { backoff: () => 3_600_000 },
+    async before({ add, jobs, work }) {
+      await add(() => ({ body: "retry" }));
+      while ((await jobs.counts(work)).delayed < COUNT) await jobs.drain();
+    },
+    call: async ({ jobs, work }) => expect((await jobs.retryNow(work)).changed).toBe(COUNT),
   },
   "redrive all": {
     most: [5, 22],

@@ -28,6 +28,7 @@ import {
   QUEUES_PARAMETERS,
   REDRIVE_OPTIONS,
   RESUME_OPTIONS,
+  RETRY_OPTIONS,
 } from "../../src/http/routes/queues.ts";
 import { RUN_ACTION_OPTIONS, RUNS_PARAMETERS } from "../../src/http/routes/runs.ts";
 import { SCHEDULE_OPTIONS } from "../../src/http/routes/schedules.ts";
@@ -362,6 +363,15 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     options: REDRIVE_OPTIONS,
     responses: { 200: response.REDRIVEN },
     errors: ["no-dead-letter", "not-supported", "run-refused"],
+  },
+  "POST /v1/queues/{queue}/retry-now": {
+    id: "retryNow",
+    tag: "Queues",
+    summary: "Makes a page of the jobs and steps ready that wait for a retry",
+    description: "While the response has a `cursor`, send that for the next page. Attempts and limits stay.",
+    options: RETRY_OPTIONS,
+    responses: { 200: response.CHANGED_RUNS },
+    errors: ["not-supported"],
   },
   "POST /v1/queues/{queue}/clear": {
     id: "clearQueue",

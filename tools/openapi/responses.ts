@@ -329,6 +329,9 @@ const job: Fields<Omit<ListedJob, "error" | "waitCount" | "bodyStart">> = {
   key: v.optional(text),
   headers,
   dueAt: v.optional(time),
+  cannotCancel: v.optional(
+    described(v.literal(true), "Present if the broker would refuse to cancel the job"),
+  ),
   diedAt: v.optional(time),
   triedMs: v.optional(described(ms, "For how long a dead letter was tried until it had no attempt left")),
   doneAt: v.optional(time),
@@ -338,7 +341,7 @@ const job: Fields<Omit<ListedJob, "error" | "waitCount" | "bodyStart">> = {
 
 const LISTED_JOB = shape<ListedJob & ShownBody>({
   ...job,
-  error: v.optional(described(text, "Why the job became a dead letter")),
+  error: v.optional(described(text, "Why the job became a dead letter, or waits for a retry")),
   waitCount: v.optional(described(count, "The number of all its waits")),
   ...body,
 });
@@ -621,7 +624,7 @@ export const CHANGED_RUNS = shape<BulkPage>({
   changed: count,
   refused: v.array(shape<BulkRefusal>({ queue: text, id: text, reason: text })),
   isIncomplete: v.optional(
-    described(v.literal(true), "Present on the last page of a cancel by key or tag, if work may be left"),
+    described(v.literal(true), "Present if work may be left after the last page. Repeat the call"),
   ),
   cursor: runCursor,
 });

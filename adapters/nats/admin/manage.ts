@@ -35,6 +35,8 @@ import { peeked, withRecord } from "./peek.ts";
 
 /** The number of messages that are requested or removed at a time. */
 const AT_ONCE = 256;
+/** The most delayed jobs that a peek reads at a time. */
+const MAX_READ = 1_000;
 /** The pause before a second pull for messages that the consumer has not seen yet, in milliseconds. */
 const SECOND_PULL_MS = 20;
 
@@ -147,9 +149,8 @@ export class Admin {
       return this.#tracking.results.peek(await this.#queue.api("peek", timeoutMs), most, matches);
     if (state === "dead") return this.#peekDead(most, matches, { newestFirst, withBodies }, timeoutMs);
     const standing = await this.#look("peek", timeoutMs);
-    if (state === "delayed") {
-      return this.#peekLater(standing, standing.later.slice(standing.due), "delayed", most, matches);
-    }
+    if (state === "delayed")
+      return this.#peekLater(standing, standing.later.slice(standing.due), state, most, matches, withBodies);
     const found: PeekedJob[] = [];
     for (const level of [0, 1, 2] as const) {
       for (const consumer of this.#queue.consumers.ofLevel(level)) {
@@ -315,22 +316,18 @@ export class Admin {
     state: "ready" | "delayed",
     limit: number,
     matches: Matches,
+    withBodies = true,
   ): Promise<PeekedJob[]> {
     const found: PeekedJob[] = [];
-    let read = 0;
     // More than the first ones are needed only if some do not match.
-    for (let count = limit; found.length < limit && read < subjects.length; count = AT_ONCE) {
-      const stored = await api.newest(this.#queue.names.jobs, subjects.slice(read, read + count));
+    for (let read = 0; found.length < limit && read < subjects.length; ) {
+      const count = Math.min(MAX_READ, Math.max(limit - found.length, read && AT_ONCE));
+      const some = await api.newest(this.#queue.names.jobs, subjects.slice(read, read + count));
       read += count;
-      found.push(
-        ...(await this.#shown(
-          api,
-          stored.filter((one) => one !== undefined),
-          state,
-          matches,
-          limit,
-        )),
-      );
+      const stored = some.filter((one) => one !== undefined);
+      this.#tracking.lookup.remember(stored);
+      const jobs = await this.#shown(api, stored, state, matches, limit);
+      found.push(...(withBodies ? jobs : jobs.map((job) => ({ ...job, body: "" }))));
     }
     return found.slice(0, limit);
   }

@@ -10,7 +10,7 @@ import { parseLater } from "../delayed/subjects.ts";
 import { priorityIn, readEnvelope } from "../messages/envelope.ts";
 import { rawBodyOf } from "../messages/pulled_job.ts";
 import type { NatsQueueState } from "../queue_state.ts";
-import { type JobRecord, missedDeliveries } from "../tracking/record.ts";
+import { isTracked, type JobRecord, missedDeliveries } from "../tracking/record.ts";
 
 export function peeked({ consumers }: NatsQueueState, stored: StoredMessage, state: JobState): PeekedJob {
   const { subject, sequence, storedAt } = stored;
@@ -39,14 +39,16 @@ export function peeked({ consumers }: NatsQueueState, stored: StoredMessage, sta
     ...(saved !== undefined && { saved }),
     ...(state === "delayed" && { dueAt: delayMs === undefined ? (later?.dueAt ?? 0) : storedAt + delayMs }),
     ...(state === "dead" && { error, diedAt: storedAt }),
+    ...(state !== "dead" && envelope.turn === undefined && { cannotCancel: true }),
   };
 }
 
 /** Adds the data that only the job's record has. */
-export function withRecord(job: PeekedJob, record: JobRecord | undefined): PeekedJob {
+export function withRecord({ cannotCancel, ...job }: PeekedJob, record: JobRecord | undefined): PeekedJob {
   const { signals, ending, saved = ending?.kept?.job.saved } = record ?? {};
   return {
     ...job,
+    ...(cannotCancel && !isTracked(record) && { cannotCancel }),
     ...(job.state === "held" &&
       record?.attempt !== undefined && { attempts: record.attempt - missedDeliveries(record) }),
     ...(saved !== undefined && { saved }),

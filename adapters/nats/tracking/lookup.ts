@@ -68,6 +68,11 @@ export class Lookup {
     this.#dead = new Scan(queue.names, queue.names.dead);
   }
 
+  /** Notes where a peek has seen these messages, so that a lookup of their jobs needs no search. */
+  remember(messages: readonly StoredMessage[]): void {
+    this.#plainJobs.remember(messages);
+  }
+
   /**
    * Prefers a job that has not ended, then one that waits for its group, then a dead letter.
    *

@@ -21,7 +21,7 @@ export interface Search extends FindOptions {
 }
 
 /**
- * Returns the last reply of `SEARCH` for each search. Only finds may be several. They share their requests.
+ * Returns the last reply of `SEARCH` for each search. The searches share their requests.
  *
  * @param maxBytes the most bytes of found jobs in a reply, besides the first job.
  */
@@ -38,7 +38,7 @@ export async function searchByIds(
       ({ id, states, newestFirst, isFurther, reply: [, place, skipped], more = [] }, at) => [
         ...[verb, id, states.join(" ") + (newestFirst ? " newest" : "") + (isFurther ? " further" : "")],
         ...[String(place), String(skipped), mayScan ? "1" : ""],
-        ...(at > 0 ? [share] : more),
+        ...(at > 0 && verb === "find" ? [share] : more),
       ],
     );
     const replies = await run.all(SEARCH, steps);

@@ -1,14 +1,30 @@
+import { allRetries } from "../../../src/producer/retry_now.ts";
+import { counted } from "../../../src/util/counted.ts";
+import { FAILED_HELP } from "../command.ts";
+import { UsageError } from "../input/flags.ts";
 import { changedFrom, ONE_ID } from "../one_job.ts";
+import { printable } from "../output/printable.ts";
 import { shownState } from "../output/states.ts";
-import { defineQueueCommand } from "../queue_command.ts";
+import { type AtQueue, defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({
-  ...ONE_ID,
   name: "run-now",
-  summary: "Run a delayed job or a dead letter now",
+  rest: "[ID]",
+  summary: "Run a delayed job, a dead letter or all retries now",
   about: `The next free worker takes the job. The attempts of a dead letter start again from 0. For the run of a workflow,
 this ends its sleeps and backoffs.`,
-  async run({ queue, print }, { rest }) {
+  exits: { 1: `the queue has no such job, a retry was left waiting, or the command ${FAILED_HELP}` },
+  isForWholeQueue: true,
+  flags: {
+    retrying: { kind: "switch", help: "instead of an ID: all jobs and steps that wait for a retry" },
+  },
+  check({ flags, rest }) {
+    if (!flags.retrying) return ONE_ID.check({ rest });
+    if (rest.length > 0) throw new UsageError("Use either --retrying or an ID, not both");
+  },
+  async run(at, { flags, rest }) {
+    if (flags.retrying) return retryAll(at);
+    const { queue, print } = at;
     const [id = ""] = rest;
     const changed = await queue.runNow(id);
     const { run } = changed;
@@ -27,3 +43,13 @@ this ends its sleeps and backoffs.`,
     return 0;
   },
 });
+
+async function retryAll({ queue, io, print }: AtQueue): Promise<number> {
+  const result = await allRetries(queue.retryPage);
+  const { changed, refused, isIncomplete } = result;
+  for (const { id, reason } of refused) io.err(printable(`Left ${id} waiting: ${reason}`));
+  if (isIncomplete)
+    io.err("The queue has too many delayed jobs to check all. Repeat the command for the next ones");
+  print(`Ended the backoff of ${counted(changed, "job")}`, { ...result });
+  return refused.length > 0 || isIncomplete ? 1 : 0;
+}

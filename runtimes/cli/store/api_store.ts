@@ -149,6 +149,7 @@ function apiQueue(api: Api, name: string): ManagedQueue {
       }
       return all;
     },
+    retryPage: (cursor) => ask<BulkPage>("retry-now", "changed", { cursor }),
     clear: (states) => field("clear", "cleared", { states }),
     pause: (forMs) => field("pause", "paused", { forMs }),
     resume: () => field("resume", "paused", {}),

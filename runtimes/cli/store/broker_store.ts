@@ -25,6 +25,7 @@ import { Producer } from "../../../src/producer/producer.ts";
 import { clearQueue, pauseQueue } from "../../../src/producer/queue_control.ts";
 import { redriveByIds, redriveOldest } from "../../../src/producer/redrive.ts";
 import { assertTakesMessages, cancelOrRefuse } from "../../../src/producer/refusals.ts";
+import { retryPage } from "../../../src/producer/retry_now.ts";
 import { listedJob, shownJob, shownWithBody } from "../../../src/producer/shown_job.ts";
 import { SingleJobs } from "../../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../../src/schedules/editor.ts";
@@ -182,6 +183,7 @@ export function managedQueue(
     },
     redriveOldest: (limit) => redriveOldest(target, limit),
     redrive: (ids) => redriveByIds(target, ids),
+    retryPage: (cursor) => retryPage(target, cursor),
     clear: (states) => clearQueue(target, states),
     pause: (forMs) => pauseQueue(target, forMs, "--for"),
     resume: () => able("resume", queue.resume)(),

@@ -1,5 +1,5 @@
 /**
- * Shows queues and their jobs, and changes them: redrive, clear, pause, resume.
+ * Shows queues and their jobs, and changes them: redrive, retry, clear, pause, resume.
  *
  * @module
  */
@@ -26,6 +26,7 @@ import {
   pauseQueue,
 } from "../../producer/queue_control.ts";
 import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../../producer/redrive.ts";
+import { RETRY_CURSOR, retryPage } from "../../producer/retry_now.ts";
 import { listedJob, listedPage } from "../../producer/shown_job.ts";
 import { firstLines } from "../../root_cause.ts";
 import { searchFor } from "../../util/search.ts";
@@ -73,6 +74,7 @@ export const REDRIVE_OPTIONS = options({
   ),
   limit: v.optional(whole(1)),
 });
+export const RETRY_OPTIONS = options({ cursor: RETRY_CURSOR });
 export const CLEAR_OPTIONS = options({
   states: v.pipe(
     v.array(CLEARED_STATE, 'a list of "ready", "delayed", "failed" and "done"'),
@@ -154,6 +156,13 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     return c.json({ queue: queue.name, ...(await redriveNamed(target, ids, platform)) });
   });
 
+  routes.post("/queues/:queue/retry-now", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const target = await registry.target(c.req.param("queue"));
+    const { cursor } = await jsonOptionsOf(c.req.raw, RETRY_OPTIONS);
+    return c.json(await retryPage(target, cursor));
+  });
+
   routes.post("/queues/:queue/clear", async (c) => {
     assertNoParameters(c, IN_BODY);
     const target = await registry.target(c.req.param("queue"));
@@ -222,7 +231,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     return c.json({ queue: target.queue.name, key, ...limit });
   });
 
-  for (const verb of ["redrive", "clear", "pause", "resume", "limits", "limit-key"]) {
+  for (const verb of ["redrive", "retry-now", "clear", "pause", "resume", "limits", "limit-key"]) {
     refuseOtherMethods(routes, `/queues/:queue/${verb}`, CHANGE_METHODS);
   }
   return routes;

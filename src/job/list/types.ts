@@ -101,7 +101,7 @@ export interface BulkResult {
   /** The number of runs that were changed, or were asked to change. */
   readonly changed: number;
   readonly refused: readonly BulkRefusal[];
-  /** Set if a cancel by key or tag has ended, and work may be left. Repeat the call. */
+  /** Set if a cancel by key or tag, or `retryNow`, has ended, and work may be left. Repeat the call. */
   readonly isIncomplete?: true | undefined;
 }
 

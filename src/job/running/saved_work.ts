@@ -294,6 +294,11 @@ export class SavedWork implements Work {
     this.#add({ failure: { ...cut, triedSince }, failures: earlier.slice(-MAX_EARLIER_FAILURES) });
   }
 
+  /** Tells a job that waits for a free retry from one that was enqueued with a delay. */
+  setTried(): void {
+    if ((this.#saved.failure ?? this.#saved.failures) === undefined) this.#add({ failures: [] });
+  }
+
   setTriedSince(triedSince: number): void {
     const { failure } = this.#saved;
     if (failure !== undefined) this.#add({ failure: { ...failure, triedSince } });

@@ -46,6 +46,18 @@ test.each([
   expect(await keeping()[verb](mails, id)).toBeUndefined();
 });
 
+test("retryNow finds a retry behind too many jobs to search", async () => {
+  const calls = queue("calls").handle(() => Promise.reject(new Error("Status 503")), {
+    backoff: () => 3_600_000,
+  });
+  const worker = appOf(false, { queues: [calls] });
+  await worker.enqueue(calls, "");
+  await worker.drain();
+  await fill(worker, calls, 10_100, (body) => ({ body }));
+  expect(await appOf(false).retryNow(calls)).toEqual({ changed: 1, refused: [] });
+  expect(await worker.counts(calls)).toMatchObject({ ready: 10_101, delayed: 0 });
+}, 120_000);
+
 test("a random UUID is found by its record, and the error for an unused one names a prefix", async () => {
   const id = crypto.randomUUID();
   await keeping().enqueue(mails, "", { id });

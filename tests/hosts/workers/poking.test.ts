@@ -59,6 +59,7 @@ test("each request that may have added jobs calls the object once, and others do
   expect(await calls("sums/redrive", '{"limit":1}')).toEqual([200, 1]);
   expect(await calls("sums/jobs", "1", { "eddy-id": "later", "eddy-delay-ms": "1000000" })).toEqual([201, 1]);
   expect(await calls("sums/jobs/later/run-now", "")).toEqual([200, 1]);
+  expect(await calls("sums/retry-now", "")).toEqual([200, 1]);
   expect(await calls("sums/jobs/later/signals/clicked", "true")).toEqual([200, 1]);
   // It may have completed a group.
   expect(await calls("sums/jobs/later/cancel", "")).toEqual([200, 1]);

@@ -116,6 +116,16 @@ describe.each(["process", "workerd"] as const)("%s", (kind) => {
   });
 });
 
+test.each(["process", "workerd", "broker"] as const)("run-now --retrying: %s", async (kind) => {
+  const { ok, shows } = commands(() => (kind === "broker" ? broker : `--url=${urls[kind]}`));
+  await ok("enqueue", "flaky", "1", "2");
+  await ok("enqueue", "flaky", "3", "--delay=2h");
+  await shows(/^(.+attempts 1.+Status 503\n){2}[^\n]+\n$/, "peek", "flaky", "--state=delayed");
+  expect(await ok("run-now", "flaky", "--retrying")).toBe("Ended the backoff of 2 jobs\n");
+  await shows(/^(.+attempts 2.+\n){2}[^\n]+\n$/, "peek", "flaky", "--state=delayed");
+  expect(await ok("clear", "flaky", "--state=delayed")).toBe("Deleted 3 jobs\n");
+});
+
 test.each(["process", "workerd", "broker"] as const)(
   "signal ends a wait that job and peek show: %s",
   async (kind) => {

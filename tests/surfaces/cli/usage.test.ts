@@ -170,6 +170,8 @@ describe("invalid usage exits with 2, says what is wrong and points to --help", 
     [["pause", "emails", "--for", "600"], 'Invalid --for "600": expected a number and a unit'],
     [["job", "emails"], "Missing argument: ID\n"],
     [["cancel", "emails", "1", "2"], "Too many arguments: expected one QUEUE and one ID\n"],
+    [["run-now", "emails"], "Missing argument: ID\n"],
+    [["run-now", "emails", "a", "--retrying"], "Use either --retrying or an ID, not both\n"],
     [["run-now", "emails", "a\nb"], "Invalid ID: expected a text of 1 to 200 characters"],
     [["enqueue", "emails", "1", "--header", "no-value"], "Invalid --header: expected NAME=VALUE"],
     [

@@ -5,7 +5,8 @@
  */
 import type { JSX } from "preact";
 import type { Capability, ClearedState, JobState } from "../../../broker.ts";
-import type { Redriven } from "../../../producer/redrive.ts";
+import { type BulkPage, type BulkResult, withPage } from "../../../job/list/types.ts";
+import type { Redriven, RefusedRun } from "../../../producer/redrive.ts";
 import { type ApiError, call, type Job, type Queue, type QueueRules, queuePath } from "./api.ts";
 import { clock, count, counted, visible } from "./format.ts";
 import { act, ask, type Question } from "./parts/dialog.tsx";
@@ -36,9 +37,15 @@ async function redriveIds(queue: string, ids: readonly string[]): Promise<string
 function redriveNotice(queue: string, replies: readonly Partial<Redriven>[]): string {
   const redriven = replies.reduce((sum, reply) => sum + (reply.redriven ?? 0), 0);
   const refused = replies.flatMap((reply) => reply.refused ?? []);
+  const rest = refusalsText(refused, "run", "cannot be resumed");
+  return `${counted(redriven, "job")} of ${queue} ${verb(redriven)} ready again${rest}`;
+}
+
+/** Returns a further sentence with the first reasons, if there are any. */
+function refusalsText(refused: readonly RefusedRun[], noun: string, what: string): string {
+  if (refused.length === 0) return "";
   const reasons = refused.slice(0, 3).map(({ id, reason }) => `${id}: ${reason}`);
-  const rest = `. ${counted(refused.length, "run")} cannot be resumed (${reasons.join("; ")}${refused.length > 3 ? "; …" : ""})`;
-  return `${counted(redriven, "job")} of ${queue} ${verb(redriven)} ready again${refused.length > 0 ? rest : ""}`;
+  return `. ${counted(refused.length, noun)} ${what} (${reasons.join("; ")}${refused.length > 3 ? "; …" : ""})`;
 }
 
 /** Shows a number and its noun in bold. */
@@ -116,6 +123,31 @@ function redriveQuestion({ queue, sizes }: Queue): Question {
       return redriveNotice(queue, [await post<Redriven>(queuePath(queue, "redrive"))]);
     },
   };
+}
+
+export function retryAll(queue: string): void {
+  ask(() => ({
+    title: `Retry all retrying jobs of ${queue} now?`,
+    text: (
+      <p>
+        Each job and step that waits for a retry becomes ready, and uses its next attempt. So first make sure
+        that the cause is fixed. Limits still apply. Delayed jobs and sleeping runs keep their times.
+      </p>
+    ),
+    verb: "Retry now",
+    async run() {
+      let all: BulkResult = { changed: 0, refused: [] };
+      let page: BulkPage | undefined;
+      do {
+        page = await post<BulkPage>(queuePath(queue, "retry-now"), { cursor: page?.cursor });
+        all = withPage(all, page);
+      } while (page.cursor);
+      const { changed, refused, isIncomplete } = all;
+      const notice = `${counted(changed, "retrying job")} of ${queue} ${verb(changed)} ready now`;
+      const rest = isIncomplete ? ". There were too many jobs to check all, so press it again" : "";
+      return `${notice}${refusalsText(refused, "job", "must wait")}${rest}`;
+    },
+  }));
 }
 
 /** Runs some dead letters again. At most 1,000 at a time. */

@@ -65,7 +65,8 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
   );
 }
 
-function Actions({ queue, id, state, waitingFor, waitsFor, run, onCancel }: Job & { onCancel(): void }) {
+function Actions(props: Job & { onCancel(): void }) {
+  const { queue, id, state, waitingFor, waitsFor, run, cannotCancel, onCancel } = props;
   if (!useCanChange()) return null;
   if (run !== undefined)
     return (
@@ -85,9 +86,11 @@ function Actions({ queue, id, state, waitingFor, waitsFor, run, onCancel }: Job 
     );
   return (
     <div class="actions">
-      <button type="button" onClick={() => cancel(queue, id, state, onCancel)}>
-        <Icon name="cross" /> {state === "held" ? "Stop" : "Delete"}
-      </button>
+      {!cannotCancel && (
+        <button type="button" onClick={() => cancel(queue, id, state, onCancel)}>
+          <Icon name="cross" /> {state === "held" ? "Stop" : "Delete"}
+        </button>
+      )}
       {waitingFor !== undefined && canSkip(waitingFor) && (
         <button type="button" onClick={() => skipWait({ queue, id }, waitingFor)}>
           <Icon name="play" /> Skip wait

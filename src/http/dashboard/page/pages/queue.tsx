@@ -18,6 +18,7 @@ import {
   redriveSome,
   removeSome,
   resume,
+  retryAll,
 } from "../actions.tsx";
 import { type Board, type BoardQueue, failedAttempts, quotient, summed } from "../board.ts";
 import { average, count, duration, rulesText, waiting } from "../format.ts";
@@ -169,9 +170,14 @@ function JobActions({ queue, state, search, jobs }: JobActionsProps) {
           Some runs cannot be resumed. See them in Runs
         </a>
       )}
-      {(search === "" || (canFind && state !== "done")) && (
+      {(search === "" || (canFind && state !== "done" && !jobs.some((job) => job.cannotCancel))) && (
         <button type="button" onClick={remove}>
           <Icon name="remove" /> Delete all{found}
+        </button>
+      )}
+      {state === "delayed" && search === "" && canFind && (
+        <button type="button" class="primary" onClick={() => retryAll(name)}>
+          <Icon name="play" /> Retry now
         </button>
       )}
       {jobs.every(canRedrive) && state === "dead" && (

@@ -1,0 +1,133 @@
+/**
+ * Ends the backoff of every job and step of a queue that waits for a retry.
+ *
+ * A job that fails again returns to the delayed ones at any place. So pages follow the order of the enqueues,
+ * which does not change, and take each job once.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import { type BrokerQueue, type KeyRules, offers, type PeekedJob } from "../broker.ts";
+import { notSupported } from "../errors.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { type BulkPage, type BulkRefusal, type BulkResult, withPage } from "../job/list/types.ts";
+import { readSaved } from "../job/saved.ts";
+import { waitingFor } from "../job/waits/details.ts";
+import { shownId } from "../names.ts";
+import { endDelays } from "../workflow/control.ts";
+import { entriesOf } from "../workflow/journal/details.ts";
+import { Journal } from "../workflow/journal/journal.ts";
+import { forAll } from "./bulk_changes.ts";
+import { firstJobs, MAX_DEPTH } from "./job_pages.ts";
+import { waitsForRetry } from "./shown_job.ts";
+
+/** The most delayed jobs that are read, earliest first. A platform with limits reads `MAX_DEPTH`. */
+const MAX_READ = 100_000;
+/** The most jobs whose calls are in flight together. */
+const MAX_AT_ONCE = 50;
+/** What a job is assumed to cost before the first ones have shown it. */
+const REQUESTS_PER_JOB = 3;
+/** A page ends after this many milliseconds of changes, before a proxy cuts its request. */
+const PAGE_MS = 5_000;
+
+const SHARES_ID = "another job has the same id";
+const SLEEPS = "it also sleeps or waits, and that would end too";
+const TOO_SOON = "its key's rate may not allow an earlier start";
+
+const CURSOR_HELP = "the cursor of an earlier page";
+/** The time of the newest job at the first page, and the place of the last job that a page took. */
+const CURSOR = /^(\d{15})-(\d{15}-.+)$/;
+export const RETRY_CURSOR = v.optional(v.pipe(v.string(CURSOR_HELP), v.regex(CURSOR, CURSOR_HELP)));
+
+/** True if a job was made ready, false if it has gone on by itself, or why it stays. */
+type Retried = boolean | string;
+
+/** Joins the results of all pages. */
+export async function allRetries(page: (cursor?: string) => Promise<BulkPage>): Promise<BulkResult> {
+  let all: BulkResult = { changed: 0, refused: [] };
+  for (let cursor: string | undefined; ; ) {
+    const next = await page(cursor);
+    all = withPage(all, next);
+    cursor = next.cursor;
+    if (cursor === undefined) return all;
+  }
+}
+
+export async function retryPage(target: ControlTarget, cursor = ""): Promise<BulkPage> {
+  const { broker, queue, platform } = target;
+  if (!offers(queue, "find") || !offers(queue, "runNow")) throw notSupported(broker, "retryNow", "");
+  const lastRequest = broker.requests + 0.8 * platform.limits.requests;
+  const limit = Number.isFinite(lastRequest) ? MAX_DEPTH : MAX_READ;
+  const delayed = await firstJobs(target, "delayed", { limit, withBodies: false });
+  const byId = Map.groupBy(delayed, ({ id }) => id);
+  const all = delayed
+    .map((job) => ({ job, place: placeOf(job) }))
+    .sort((a, b) => (a.place < b.place ? -1 : 1));
+  const [, until = all.at(-1)?.place.slice(0, 15) ?? "", after = ""] = CURSOR.exec(cursor) ?? [];
+  const left = all.filter(
+    ({ job, place }) => place > after && place.slice(0, 15) <= until && waitsForRetry(job),
+  );
+  const rules = left.some(({ job }) => job.key !== undefined) ? await keyRulesOf(queue) : () => ({});
+
+  const endsAt = platform.now() + PAGE_MS;
+  const refused: BulkRefusal[] = [];
+  let changed = 0;
+  for (let perJob = REQUESTS_PER_JOB; ; ) {
+    const before = broker.requests;
+    const affordable = Math.floor((lastRequest - before) / perJob);
+    const group = left.splice(0, Math.max(1, Math.min(MAX_AT_ONCE, affordable)));
+    const results = await forAll(group, async ({ job }) =>
+      byId.get(job.id)?.length === 1 ? retry(target, job, rules(job.key)) : SHARES_ID,
+    );
+    for (const [at, { job }] of group.entries()) {
+      const reason = results[at];
+      if (typeof reason === "string") refused.push({ queue: queue.name, id: shownId(job.id), reason });
+      else changed += Number(reason);
+    }
+    const page = { changed, refused, ...(delayed.length === limit && { isIncomplete: true as const }) };
+    if (left.length === 0) return page;
+    if (broker.requests + REQUESTS_PER_JOB > lastRequest || platform.now() >= endsAt)
+      return { ...page, cursor: `${until}-${group.at(-1)?.place}` };
+    perJob = (broker.requests - before) / group.length;
+  }
+}
+
+function placeOf({ enqueuedAt, id }: PeekedJob): string {
+  return `${String(Math.floor(enqueuedAt)).padStart(15, "0")}-${id}`;
+}
+
+/** Returns a function that gives the limits of a key. */
+async function keyRulesOf(queue: BrokerQueue): Promise<(key: string | undefined) => KeyRules> {
+  const [sizes, limited = []] = await Promise.all([queue.sizes?.(), queue.limitedKeys?.()]);
+  const own = new Map(limited.map(({ key, rate }) => [key, rate]));
+  const { rate, ordered } = sizes?.rules?.perKey ?? {};
+  return (key) => (key === undefined ? {} : { ordered, rate: own.get(key) ?? rate });
+}
+
+/** A broker finds a job by its id alone. So this first checks that it gets the listed job, as it was listed. */
+async function retry(
+  target: ControlTarget,
+  listed: PeekedJob,
+  { rate, ordered }: KeyRules,
+): Promise<Retried> {
+  const { queue, platform } = target;
+  const dueInMs = (listed.dueAt ?? 0) - platform.wallNow();
+  const intervalMs = rate ? rate.perMs / rate.jobs : 0;
+  if (dueInMs <= 0) return false;
+  // A broker delays a key's next job until its start, and `runNow` would end that delay too.
+  if (dueInMs <= 2 * intervalMs) return TOO_SOON;
+  const job = await queue.find?.(listed.id);
+  if (job && job.enqueuedAt !== listed.enqueuedAt) return SHARES_ID;
+  if (job === undefined || job.dueAt !== listed.dueAt || !waitsForRetry(job)) return false;
+  const saved = readSaved(job.saved);
+  // A run's saved text shows only its first waits.
+  const journal = saved.run === undefined ? undefined : new Journal(await entriesOf(queue, saved));
+  const sleeps = journal
+    ? [...journal.open].some(({ kind }) => kind === "sleep")
+    : waitingFor(job)?.some(({ kind }) => kind !== "retry");
+  if (sleeps) return SLEEPS;
+  const failedAt = (journal?.entries.at(-1) ?? saved.failure)?.at ?? 0;
+  // Under strict order, a retry keeps its key's turn. So the broker may not check the rate again.
+  if (ordered && rate && failedAt + intervalMs > platform.wallNow()) return TOO_SOON;
+  return journal ? endDelays(target, shownId(job.id)) : (await queue.runNow?.(job.id)) === "delayed";
+}

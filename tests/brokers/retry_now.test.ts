@@ -1,0 +1,187 @@
+// needs: redis, postgres, nats
+/** `retryNow` runs exactly the retries of a queue, once each, on every broker. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { createJobs, PermanentError, queue } from "../../runtimes/app/mod.ts";
+import { bunPlatform } from "../../runtimes/platform/bun.ts";
+import { createApp } from "../../src/http/mod.ts";
+import { eventually } from "../support/eventually.ts";
+import { sized } from "../support/sized.ts";
+import { STORES } from "../support/workflow_stores.ts";
+
+const COUNT = sized(120, 1_000);
+const RUNS = sized(8, 100);
+const SLOW = { backoff: () => 3_600_000, concurrency: 50 };
+const many = (length, make) => Array.from({ length }, (_, n) => make(n));
+
+function fail() {
+  throw new Error("Status 503");
+}
+
+describe.each(["sqlite", "redis", "postgres", "nats"])("%s", (name) => {
+  let store = null;
+  let apps = 0;
+  beforeAll(async () => {
+    store = await STORES[name]();
+  });
+  afterAll(() => store.stop());
+
+  /** `calls` lists what `note` was given. */
+  function appWith(handlerOf) {
+    const calls = [];
+    const work = handlerOf(queue(`q${apps++}`), (what) => calls.push(what));
+    const jobs = createJobs({ queues: [work], broker: () => store.connect(), log() {} });
+    const settle = (delayed) =>
+      eventually(
+        () => jobs.drain({ budget: { maxWaitMs: 0 } }).then(() => jobs.counts(work)),
+        (counts) => counts.ready + counts.running === 0 && counts.delayed === delayed,
+      );
+    return { jobs, work, calls, settle, [Symbol.asyncDispose]: () => jobs.close() };
+  }
+
+  /** Returns the routes of an app, on a platform whose clock jumps, so that each page ends after one group. */
+  function routesOf({ jobs, work }) {
+    const [real, broker] = [bunPlatform(), store.connect()];
+    let reads = 0;
+    const platform = { ...real, now: () => real.now() + 5_000 * reads++ };
+    const api = createApp({ broker, platform, definition: jobs.worker(), requireToken: false });
+    const ask = (path, body) =>
+      api.request(`/v1/queues/${work.name}/${path}`, {
+        ...(body && { method: "POST", body: JSON.stringify(body) }),
+        headers: { "content-type": "application/json" },
+      });
+    return { ask, [Symbol.asyncDispose]: () => broker.close() };
+  }
+
+  test("takes the jobs that threw or asked for a retry, and leaves delayed ones and dead letters", async () => {
+    await using app = appWith((work, note) =>
+      work.handle((job) => {
+        note(`${job.body} ${job.attempt}`);
+        if (job.body === "dead") throw new PermanentError("Refused");
+        if (typeof job.body === "number") fail();
+        job.retry({ delay: "1h", free: job.body === "free" });
+      }, SLOW),
+    );
+    const { jobs, work, calls } = app;
+    await jobs.enqueueMany(work, [
+      ...many(COUNT, (n) => ({ body: "later", delay: n % 2 ? "30m" : "2h" })),
+      ...many(COUNT, (n) => ({ body: n, ...(n % 3 === 1 && { id: `job ${n}` }) })),
+      ...["asked", "free", "dead"].map((body) => ({ body })),
+    ]);
+    await app.settle(2 * COUNT + 2);
+    calls.length = 0;
+    expect(await jobs.retryNow(work)).toEqual({ changed: COUNT + 2, refused: [] });
+    expect(await app.settle(2 * COUNT + 2)).toMatchObject({ failed: 1 });
+    expect(calls.sort()).toEqual([...many(COUNT, (n) => `${n} 2`), "asked 2", "free 1"].sort());
+  }, 300_000);
+
+  test("pages take each job once, although it fails again between them", async () => {
+    await using app = appWith((work, note) => work.handle(({ body }) => fail(note(body)), SLOW));
+    await using routes = routesOf(app);
+    await app.jobs.enqueueMany(
+      app.work,
+      many(120, (body) => ({ body })),
+    );
+    await app.settle(120);
+    const listed = await (await routes.ask("delayed?limit=1")).json();
+    expect(listed.jobs[0].error).toContain("Status 503");
+    app.calls.length = 0;
+    const changed = [];
+    for (let page = {}; changed.length === 0 || page.cursor; ) {
+      page = await (await routes.ask("retry-now", { cursor: page.cursor })).json();
+      changed.push(page.changed);
+      await app.jobs.enqueue(app.work, "new");
+      await app.settle(120 + changed.length);
+    }
+    expect(changed).toEqual([50, 50, 20]);
+    expect(app.calls.filter((one) => one !== "new").sort((a, b) => a - b)).toEqual(many(120, (n) => n));
+    expect((await routes.ask("retry-now", { cursor: "next" })).status).toBe(400);
+  }, 120_000);
+
+  test("takes the steps of runs, and ends no sleep and no wait", async () => {
+    await using app = appWith((work, note) =>
+      work.workflow(async (run) => {
+        const step = (label) => run.step(label, () => fail(note(`${run.id} ${label}`)));
+        if (run.body === "sleeps") await run.sleep("nap", "30m");
+        if (run.body === "waits") await Promise.all([step("a"), run.waitFor("paid", { timeout: "1 day" })]);
+        // Its sleep comes after the waits that a list shows.
+        if (run.body === "both") await Promise.all([..."abcdef"].map(step).concat(run.sleep("nap", "1 day")));
+        await step("last");
+      }, SLOW),
+    );
+    const { jobs, work, calls } = app;
+    await jobs.enqueueMany(work, [
+      ...many(RUNS, (n) => ({ body: "fails", id: `f${n}` })),
+      ...many(RUNS, () => ({ body: "sleeps" })),
+      ...["waits", "both"].map((body) => ({ body, id: body })),
+      { body: "fails", id: "paused" },
+      { body: "fails", delay: "30m" },
+    ]);
+    await app.settle(2 * RUNS + 4);
+    await jobs.pause(work, "paused");
+    await app.settle(2 * RUNS + 4);
+    await using routes = routesOf(app);
+    const listed = await (await routes.ask("delayed?search=f0&limit=1000")).json();
+    expect(listed.jobs.find(({ id }) => id === "f0").error).toBe("Status 503");
+    calls.length = 0;
+    expect(await jobs.retryNow(work)).toEqual({
+      changed: RUNS + 1,
+      refused: [{ queue: work.name, id: "both", reason: expect.stringContaining("sleeps") }],
+    });
+    await app.settle(2 * RUNS + 4);
+    expect(calls.sort()).toEqual([...many(RUNS, (n) => `f${n} last`), "waits a"].sort());
+    const { waitingFor } = await jobs.find(work, "waits");
+    expect(waitingFor.map(({ kind }) => kind)).toEqual(["retry", "signal"]);
+  }, 300_000);
+
+  test("leaves an id that a delayed job shares", async () => {
+    const debounced = { id: "draft", unique: "latest" };
+    await using app = appWith((work, note) =>
+      work.handle(async ({ body }) => {
+        await app.jobs.enqueue(app.work, "second", { ...debounced, delay: "30m" });
+        fail(note(body));
+      }, SLOW),
+    );
+    await app.jobs.enqueue(app.work, "first", debounced);
+    await app.settle(2);
+    expect(await app.jobs.retryNow(app.work)).toMatchObject({ changed: 0, refused: [{ id: "draft" }] });
+    await app.settle(2);
+    expect(app.calls).toEqual(["first"]);
+  });
+
+  const HOURLY = { rate: { jobs: 1, per: "1h" } };
+  test.each([
+    ["the queue's rate", HOURLY],
+    ["a key's rate", { perKey: HOURLY }],
+    ["a key's rate under strict order", { perKey: { ...HOURLY, ordered: true } }],
+    ["the rate of one key", undefined],
+  ])("keeps %s, however often it is called", async (_, limits) => {
+    const options = { backoff: () => 86_400_000, limits };
+    await using app = appWith((work, note) => work.handle(({ body }) => fail(note(body)), options));
+    if (!limits) await app.jobs.limitKey(app.work, "ada", HOURLY);
+    await app.jobs.enqueue(app.work, "a", { key: "ada" });
+    await app.settle(1);
+    for (let clicks = 0; clicks < 3; clicks++) {
+      await app.jobs.retryNow(app.work);
+      await app.jobs.drain({ budget: { maxWaitMs: 0 } });
+    }
+    expect(app.calls).toEqual(["a"]);
+  });
+
+  test("runs all retries of a key whose rate allows them", async () => {
+    const limits = { perKey: { rate: { jobs: 100, per: "1s" } } };
+    await using app = appWith((work, note) =>
+      work.handle(({ body, attempt }) => (attempt === 1 ? fail() : note(body)), { ...SLOW, limits }),
+    );
+    await app.jobs.enqueueMany(
+      app.work,
+      many(5, (body) => ({ body, key: "ada" })),
+    );
+    await eventually(
+      () => app.settle(5).then(() => app.jobs.peek(app.work, { state: "delayed" })),
+      ({ jobs }) => jobs.filter(({ attempts }) => attempts === 1).length === 5,
+    );
+    expect(await app.jobs.retryNow(app.work)).toEqual({ changed: 5, refused: [] });
+    await app.settle(0);
+    expect(app.calls.sort()).toEqual([0, 1, 2, 3, 4]);
+  });
+});
