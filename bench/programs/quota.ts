@@ -2,14 +2,14 @@
  * Runs the guide's page on quotas under load: a backlog with a few heavy jobs, and a trickle of urgent jobs and
  * runs. It exits with 1 unless under 1 % of the calls are refused, and at least 85 % of the quota is used.
  *
- * `bun bench/programs/quota.ts [Redis NATS] [--runner worker|cron|paid] [--jobs 1000] [--minute 12]`.
+ * `bun bench/programs/quota.ts [Redis NATS] [--runner worker|cron|paid] [--jobs 1000] [--minute 60]`.
  * `--minute` is the provider's minute in seconds. `paid` is the object of `EDDY_DRAINS`.
  *
  * @module
  */
 import { parseArgs } from "node:util";
 import { BROKERS, type Setup } from "../../tests/hosts/busy/deploy.ts";
-import { QUOTA } from "../../tests/package/guide/provider.ts";
+import { type ProviderCall, QUOTA } from "../../tests/package/guide/provider.ts";
 import { startQuotaApp } from "../../tests/package/guide/quota.ts";
 import { choose } from "../support/choices.ts";
 import { printColumns } from "../support/table.ts";
@@ -19,12 +19,28 @@ const { values: flags, positionals } = parseArgs({
   options: {
     runner: { type: "string", default: "worker" },
     jobs: { type: "string", default: "1000" },
-    minute: { type: "string", default: "12" },
+    minute: { type: "string", default: "60" },
   },
 });
 const minuteMs: number = 1_000 * Number(flags.minute);
 
 const textOf = (name: string, tokens = 700): string => name.padEnd(tokens, ".");
+
+/**
+ * Returns the share of the refilled tokens that did not lapse because the quota was full. So neither the full
+ * quota at the start nor the reserve at the end counts, and short backlogs compare with long ones.
+ */
+function shareUsed(calls: readonly ProviderCall[]): number {
+  let [left, refilled, lapsed, filledAt] = [QUOTA.tokens, 0, 0, calls[0]!.at];
+  for (const { tokens, at } of calls) {
+    const refill = (QUOTA.tokens * (at - filledAt)) / minuteMs;
+    refilled += refill;
+    lapsed += Math.max(0, left + refill - QUOTA.tokens);
+    left = Math.min(QUOTA.tokens, left + refill) - tokens;
+    filledAt = at;
+  }
+  return 1 - lapsed / refilled;
+}
 
 async function measure(setup: Setup): Promise<Record<string, number>> {
   await using app = await startQuotaApp(setup, minuteMs);
@@ -53,9 +69,7 @@ async function measure(setup: Setup): Promise<Record<string, number>> {
   const { calls } = app.provider;
   const accepted = calls.filter(({ isRefused }) => !isRefused);
   const busy = accepted.slice(0, accepted.findLastIndex(({ texts }) => texts[0]?.startsWith("summary")) + 1);
-  // The quota is full at the start, which counts as one more minute.
-  const minutes = 1 + (busy.at(-1)!.at - busy[0]!.at) / minuteMs;
-  const used = busy.reduce((sum, { tokens }) => sum + tokens, 0) / QUOTA.tokens / minutes;
+  const used = shareUsed(busy);
   const refused = calls.length - accepted.length;
   const waits = accepted
     .flatMap(({ texts: [text = ""], at }) => (enqueuedAt.has(text) ? at - enqueuedAt.get(text)! : []))
