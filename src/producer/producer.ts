@@ -66,7 +66,7 @@ import {
 } from "./queue_control.ts";
 import type { Redriven } from "./redrive.ts";
 import { type EnqueueFailure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
-import { allRetries, retryPage } from "./retry_now.ts";
+import { retryQueue } from "./retry_now.ts";
 import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "./run_queries.ts";
 import { SharedRequests } from "./shared_requests.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
@@ -489,8 +489,7 @@ export class Producer {
 
   /** Ends the backoff of each job and step that waits for a retry. Attempts and limits stay. */
   async retryNow(queue: QueueName): Promise<BulkResult> {
-    const target = await this.#whole(queue);
-    return allRetries((cursor) => retryPage(target, cursor));
+    return retryQueue(await this.#whole(queue));
   }
 
   /** Deletes the jobs in these states, and returns how many. Runs are not undone. */

@@ -10,7 +10,7 @@ import * as v from "valibot";
 import { type BrokerQueue, type KeyRules, offers, type PeekedJob } from "../broker.ts";
 import { notSupported } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import { type BulkPage, type BulkRefusal, type BulkResult, withPage } from "../job/list/types.ts";
+import type { BulkPage, BulkRefusal, BulkResult } from "../job/list/types.ts";
 import { readSaved } from "../job/saved.ts";
 import { waitingFor } from "../job/waits/details.ts";
 import { shownId } from "../names.ts";
@@ -42,18 +42,17 @@ export const RETRY_CURSOR = v.optional(v.pipe(v.string(CURSOR_HELP), v.regex(CUR
 /** True if a job was made ready, false if it has gone on by itself, or why it stays. */
 type Retried = boolean | string;
 
-/** Joins the results of all pages. */
-export async function allRetries(page: (cursor?: string) => Promise<BulkPage>): Promise<BulkResult> {
-  let all: BulkResult = { changed: 0, refused: [] };
-  for (let cursor: string | undefined; ; ) {
-    const next = await page(cursor);
-    all = withPage(all, next);
-    cursor = next.cursor;
-    if (cursor === undefined) return all;
-  }
+/** Takes all retries that the invocation has requests for. */
+export async function retryQueue(target: ControlTarget): Promise<BulkResult> {
+  const { cursor, ...result } = await retryPage(target, "", Infinity);
+  return cursor === undefined ? result : { ...result, isIncomplete: true };
 }
 
-export async function retryPage(target: ControlTarget, cursor = ""): Promise<BulkPage> {
+export async function retryPage(
+  target: ControlTarget,
+  cursor = "",
+  forMs: number = PAGE_MS,
+): Promise<BulkPage> {
   const { broker, queue, platform } = target;
   if (!offers(queue, "find") || !offers(queue, "runNow")) throw notSupported(broker, "retryNow", "");
   const lastRequest = broker.requests + 0.8 * platform.limits.requests;
@@ -69,7 +68,7 @@ export async function retryPage(target: ControlTarget, cursor = ""): Promise<Bul
   );
   const rules = left.some(({ job }) => job.key !== undefined) ? await keyRulesOf(queue) : () => ({});
 
-  const endsAt = platform.now() + PAGE_MS;
+  const endsAt = platform.now() + forMs;
   const refused: BulkRefusal[] = [];
   let changed = 0;
   for (let perJob = REQUESTS_PER_JOB; ; ) {

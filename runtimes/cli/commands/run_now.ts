@@ -1,4 +1,4 @@
-import { allRetries } from "../../../src/producer/retry_now.ts";
+import { allPages } from "../../../src/job/list/types.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED_HELP } from "../command.ts";
 import { UsageError } from "../input/flags.ts";
@@ -45,7 +45,7 @@ this ends its sleeps and backoffs.`,
 });
 
 async function retryAll({ queue, io, print }: AtQueue): Promise<number> {
-  const result = await allRetries(queue.retryPage);
+  const result = await allPages(queue.retryPage);
   const { changed, refused, isIncomplete } = result;
   for (const { id, reason } of refused) io.err(printable(`Left ${id} waiting: ${reason}`));
   if (isIncomplete)

@@ -122,6 +122,17 @@ export function withPage(
   };
 }
 
+/** Asks for one page after the other, and joins their results. */
+export async function allPages(ask: (cursor: string | undefined) => Promise<BulkPage>): Promise<BulkResult> {
+  let page = await ask(undefined);
+  let all = withPage({ changed: 0, refused: [] }, page);
+  while (page.cursor !== undefined) {
+    page = await ask(page.cursor);
+    all = withPage(all, page);
+  }
+  return all;
+}
+
 /** Runs with the same state, step and error. These fields of a group are also the filter that finds them. */
 interface FailureGroup extends Pick<ListedRun, "queue" | "state" | "step"> {
   /** The first line of the error, with `…` for each number or id in which the runs differ. */

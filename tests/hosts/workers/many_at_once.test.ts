@@ -43,6 +43,25 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await jobs.clear(others, { state: "ready" });
   });
 
+  test("retryNow goes as far as its invocation allows, and says if work is left", async () => {
+    const others = queue("others").handle(() => Promise.reject(new Error("Status 503")), {
+      concurrency: 50,
+      backoff: () => 3_600_000,
+    });
+    const jobs = createJobs({ broker: broker.broker, queues: [others], log() {} });
+    await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
+    await jobs.enqueueMany(others, Array(1_000).fill({ body: {} }));
+    while ((await jobs.counts(others)).delayed < 1_000) await jobs.drain();
+    const results = [await app.call("retryNow", "others")];
+    if (results[0].isIncomplete) results.push(await app.call("retryNow", "others"));
+    expect(results.map(({ isIncomplete }) => isIncomplete)).toEqual(
+      kind === "Redis" ? [true, undefined] : [undefined],
+    );
+    expect(await jobs.counts(others)).toMatchObject({ ready: 1_000, delayed: 0 });
+    await expectWithinPlan();
+    await jobs.clear(others, { state: "ready" });
+  });
+
   test("one cron looks up the last jobs of 60 schedules", async () => {
     const names = Array.from({ length: 60 }, (_, n) => `s${n}`);
     const dueTimes = async () =>

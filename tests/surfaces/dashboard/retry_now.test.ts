@@ -59,8 +59,8 @@ test.each(["Redis", "NATS"])(
     expect(buttons).toEqual(kind === "NATS" ? ["Run now"] : ["Delete", "Run now"]);
 
     for (const [name, count] of Object.entries({ mails: COUNT, runs: RUNS })) {
-      await page.goto(url.replace("mails", name));
-      await sees(page, name, "h1");
+      await page.goto(url.replace(/#.*/, "#/"));
+      await page.locator(`.failures a[href*="${name}"]`).click();
       await click(page, "Retry now");
       await sees(page, "uses its next attempt", "dialog");
       await click(page, "Retry now");

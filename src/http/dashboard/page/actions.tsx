@@ -5,11 +5,12 @@
  */
 import type { JSX } from "preact";
 import type { Capability, ClearedState, JobState } from "../../../broker.ts";
-import { type BulkPage, type BulkResult, withPage } from "../../../job/list/types.ts";
+import { allPages, type BulkPage } from "../../../job/list/types.ts";
 import type { Redriven, RefusedRun } from "../../../producer/redrive.ts";
 import { type ApiError, call, type Job, type Queue, type QueueRules, queuePath } from "./api.ts";
 import { clock, count, counted, visible } from "./format.ts";
 import { act, ask, type Question } from "./parts/dialog.tsx";
+import { Icon } from "./parts/icon.tsx";
 import { go } from "./route.ts";
 
 const post = <T,>(path: string, options?: object) => call<T>("POST", path, options);
@@ -125,7 +126,15 @@ function redriveQuestion({ queue, sizes }: Queue): Question {
   };
 }
 
-export function retryAll(queue: string): void {
+export function RetryNow({ queue }: { readonly queue: string }): JSX.Element {
+  return (
+    <button type="button" class="primary" onClick={() => retryAll(queue)}>
+      <Icon name="play" /> Retry now
+    </button>
+  );
+}
+
+function retryAll(queue: string): void {
   ask(() => ({
     title: `Retry all retrying jobs of ${queue} now?`,
     text: (
@@ -136,13 +145,8 @@ export function retryAll(queue: string): void {
     ),
     verb: "Retry now",
     async run() {
-      let all: BulkResult = { changed: 0, refused: [] };
-      let page: BulkPage | undefined;
-      do {
-        page = await post<BulkPage>(queuePath(queue, "retry-now"), { cursor: page?.cursor });
-        all = withPage(all, page);
-      } while (page.cursor);
-      const { changed, refused, isIncomplete } = all;
+      const path = queuePath(queue, "retry-now");
+      const { changed, refused, isIncomplete } = await allPages((cursor) => post<BulkPage>(path, { cursor }));
       const notice = `${counted(changed, "retrying job")} of ${queue} ${verb(changed)} ready now`;
       const rest = isIncomplete ? ". There were too many jobs to check all, so press it again" : "";
       return `${notice}${refusalsText(refused, "job", "must wait")}${rest}`;

@@ -14,11 +14,11 @@ import {
   changeLimits,
   clear,
   pause,
+  RetryNow,
   redriveAll,
   redriveSome,
   removeSome,
   resume,
-  retryAll,
 } from "../actions.tsx";
 import { type Board, type BoardQueue, failedAttempts, quotient, summed } from "../board.ts";
 import { average, count, duration, rulesText, waiting } from "../format.ts";
@@ -175,11 +175,7 @@ function JobActions({ queue, state, search, jobs }: JobActionsProps) {
           <Icon name="remove" /> Delete all{found}
         </button>
       )}
-      {state === "delayed" && search === "" && canFind && (
-        <button type="button" class="primary" onClick={() => retryAll(name)}>
-          <Icon name="play" /> Retry now
-        </button>
-      )}
+      {state === "delayed" && search === "" && canFind && <RetryNow queue={name} />}
       {jobs.every(canRedrive) && state === "dead" && (
         <button type="button" class="primary" onClick={redrive}>
           <Icon name="again" /> Redrive all{found}

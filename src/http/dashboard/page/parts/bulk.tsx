@@ -7,6 +7,7 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { BulkPage, ListedRun, RunFilter } from "../../../../job/list/types.ts";
 import { ACTS_ON, endsKey, isStop, refuses, withPage } from "../../../../job/list/types.ts";
+import { RetryNow } from "../actions.tsx";
 import { call, refresh } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { replaceSearch } from "../route.ts";
@@ -34,7 +35,7 @@ interface BulkActionsProps {
 export function BulkActions({ filter, runs }: BulkActionsProps): JSX.Element {
   // The dialog keeps the filter that it was opened with.
   const [asked, setAsked] = useState<{ readonly action: Action; readonly filter: RunFilter }>();
-  const { state } = filter;
+  const { state, queue } = filter;
   const actions = (Object.keys(ACTIONS) as Action[]).filter(
     (one) =>
       runs?.some((run) => ACTS_ON[one].includes(run.state) && !refuses(one, run)) ??
@@ -47,6 +48,7 @@ export function BulkActions({ filter, runs }: BulkActionsProps): JSX.Element {
           <Icon name={ACTIONS[action][1]} /> {ACTIONS[action][0]} all
         </button>
       ))}
+      {state === "retrying" && queue !== undefined && actions.length > 0 && <RetryNow queue={queue} />}
       {asked && <Bulk {...asked} close={() => setAsked(undefined)} />}
     </div>
   );
