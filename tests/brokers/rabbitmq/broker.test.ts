@@ -19,6 +19,7 @@ import {
   take,
 } from "../../../adapters/conformance/steps.ts";
 import { RabbitMqBroker } from "../../../adapters/rabbitmq/mod.ts";
+import { createJobs } from "../../../runtimes/app/mod.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import type { Broker, BrokerQueue, Delivery, QueueSettings } from "../../../src/broker.ts";
 import { defineWorker, type QueueHandler, queue, startWorker } from "../../../src/mod.ts";
@@ -461,6 +462,12 @@ describe("errors", () => {
     await expect(start(queue("mails").handle(() => {}, { onFailure: queue("alerts") }))).rejects.toThrow(
       /^Invalid onFailure .*for queue mails: the rabbitmq broker/,
     );
+  });
+
+  test("retryNow is refused by name", async () => {
+    const jobs = createJobs({ broker: () => server.connect() });
+    await expect(jobs.retryNow(queue("mails"))).rejects.toThrow("rabbitmq broker does not support retryNow");
+    await jobs.close();
   });
 
   test("a queue that the server refuses is named", async () => {
