@@ -44,6 +44,10 @@ export interface QueueReport extends QueueCondition {
   readonly stats: QueueStats | null;
   /** The work of all workers. Left out if the store has no history of the queue, and no warning. */
   readonly activity?: QueueActivity;
+  /** The time since a worker last had a job, in milliseconds. Left out if no job is known. */
+  readonly idleMs?: number;
+  /** For how long a schedule or Eddy's own upkeep has been due, in milliseconds. Left out if none is. */
+  readonly recordOverdueMs?: number;
   /** Left out if no run needs attention. */
   readonly runs?: TroubledRuns;
 }
@@ -109,7 +113,7 @@ export async function reportQueues(
   const stored = new Map<string, StoredHistory>();
   const judged = new Set<string>();
   for (const reading of readings) {
-    const { queue, sizes, runs, error } = reading;
+    const { queue, sizes, runs, error, lastAt, recordOverdueMs } = reading;
     const report: QueueReport = {
       queue,
       sizes,
@@ -118,13 +122,15 @@ export async function reportQueues(
       ...(runs && { runs }),
       ...conditions.get(queue),
       ...(showsHistory && activityOf(reading, platform.wallNow())),
+      ...(showsHistory && lastAt && { idleMs: Math.max(0, Math.round(platform.wallNow() - lastAt)) }),
+      ...(recordOverdueMs && { recordOverdueMs: Math.round(recordOverdueMs) }),
       ...(!names.includes(queue) && { declared: false }),
       ...(!isServed(queue) && { served: false }),
     };
     if (!isListed(report)) continue;
     queues.push(report);
     if (sizes !== null) history?.sized(queue, sizes);
-    if (showsHistory && reading.lastAt !== undefined) judged.add(queue);
+    if (showsHistory && lastAt !== undefined) judged.add(queue);
     if (showsHistory && isServed(queue) && reading.stored !== undefined) stored.set(queue, reading.stored);
   }
   return {

@@ -11,12 +11,14 @@ import type { Platform } from "../../platform.ts";
 import { scheduleEditor } from "../../schedules/editor.ts";
 import { managing } from "../../schedules/managing.ts";
 import { idFromSegment } from "../../util/id_paths.ts";
-import { oneOf, options, whole } from "../../util/validate.ts";
+import { oneOf, options, whole, wholeText } from "../../util/validate.ts";
+import { schedulePage } from "../monitoring/schedule_pages.ts";
 import type { QueueRegistry } from "../registry.ts";
 import {
   assertNoParameters,
   CHANGE_METHODS,
   jsonOptionsOf,
+  parametersOf,
   READ_METHODS,
   Refusal,
   refuseOption,
@@ -41,6 +43,14 @@ export const SCHEDULE_OPTIONS = options({
   expiresMs,
 });
 
+const CURSOR = "the cursor of a page";
+export const SCHEDULES_PARAMETERS = options({
+  search: v.optional(v.string()),
+  due: v.optional(oneOf(["true", "false"])),
+  limit: v.optional(wholeText(1, 1_000)),
+  cursor: v.optional(v.pipe(v.string(CURSOR), v.regex(/^\P{Cc}{1,190}$/u, CURSOR))),
+});
+
 interface ScheduleRouteOptions {
   readonly registry: QueueRegistry;
   readonly broker: Broker;
@@ -55,9 +65,15 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
     scheduleEditor(broker, await registry.open(queue), platform, registry.schedulesOf(queue));
 
   routes.get(path, async (c) => {
-    assertNoParameters(c);
+    const { search, due, limit, cursor } = parametersOf(c, SCHEDULES_PARAMETERS);
     const queue = c.req.param("queue");
-    return c.json({ queue, schedules: await (await open(queue)).list() });
+    if ((search ?? due ?? limit ?? cursor) === undefined)
+      return c.json({ queue, schedules: await (await open(queue)).list() });
+    const isDue = due === "true";
+    if (isDue && cursor !== undefined) throw new Refusal(400, "invalid-option", "Use either due or cursor");
+    const query = { search: search ?? "", isDue, limit: limit ?? 100, cursor };
+    const page = await schedulePage(await registry.target(queue), registry.schedulesOf(queue), query);
+    return c.json({ queue, ...page });
   });
   refuseOtherMethods(routes, path, READ_METHODS);
 

@@ -4,6 +4,7 @@
  * @module
  */
 import type { QueueStats } from "../../../worker/events.ts";
+import type { QueueReport } from "../../monitoring/queue_reports.ts";
 import type { History, Queue, QueueHistory } from "./api.ts";
 import { count, counted, firstLine, waiting } from "./format.ts";
 
@@ -76,8 +77,20 @@ function withAllWorkers(own: Rates | undefined, { activity }: Queue): Rates | un
   };
 }
 
+/** After so long without a job, in milliseconds, the counts of the last whole minute are no rate any more. */
+export const SILENT_MS = 60_000;
+/** A schedule that has been due for less is about to be served. In milliseconds. */
+export const OVERDUE_MS = 10_000;
+
+type ReportedQueue = Queue & Pick<QueueReport, "idleMs" | "recordOverdueMs">;
+
+/** True if a schedule of the queue may be overdue. The due record may also be Eddy's own upkeep. */
+export function mayBeOverdue({ sizes, recordOverdueMs = 0 }: ReportedQueue): boolean {
+  return recordOverdueMs >= OVERDUE_MS && !sizes?.paused;
+}
+
 /** A queue with its figures. */
-export interface BoardQueue extends Queue {
+export interface BoardQueue extends ReportedQueue {
   readonly rates: Rates | undefined;
   readonly history: QueueHistory | undefined;
   /** How long the jobs of the last minute waited, on average, in milliseconds. */
@@ -89,6 +102,8 @@ export interface BoardQueue extends Queue {
 }
 
 export interface Board {
+  /** When the queues were read, in Unix milliseconds. */
+  readonly at: number;
   readonly queues: readonly BoardQueue[];
   /** Undefined if the store keeps none, and no worker runs beside the app. */
   readonly history: History | undefined;
@@ -102,12 +117,13 @@ export interface Board {
 
 /** Joins what is known of the queues. */
 export function boardOf(
-  queues: readonly Queue[],
+  queues: readonly ReportedQueue[],
   samples: readonly Sample[],
   history: History | undefined,
   now: number,
 ): Board {
   return {
+    at: now,
     history: history?.queues.length === 0 ? undefined : history,
     drains: history?.drains ?? [],
     notKeptBy: history?.notKeptBy,
@@ -115,9 +131,12 @@ export function boardOf(
     queues: queues.map((one) => {
       const own = history?.queues.find(({ queue }) => queue === one.queue);
       const oldestAt = one.sizes?.oldestAt;
+      const sampled = ratesOf(samples, one.queue);
+      const rates = withAllWorkers(sampled ?? lastMinuteOf(own), one);
+      const isSilent = (one.idleMs ?? 0) >= SILENT_MS;
       return {
         ...one,
-        rates: withAllWorkers(ratesOf(samples, one.queue) ?? lastMinuteOf(own), one),
+        rates: isSilent ? rates && (sampled ?? { done: 0, failed: 0 }) : rates,
         jobMs: one.activity?.runMs ?? one.stats?.averageMs,
         history: own,
         waitedMs: own?.waitMs.at(-1) ?? own?.waitMs.at(-2) ?? undefined,

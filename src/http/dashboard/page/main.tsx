@@ -256,7 +256,7 @@ function Switches({ everyMs }: { readonly everyMs: number }) {
         onClick={toggleLive}
         title={`New figures every ${everyMs / 1_000} seconds while you use the page`}
       >
-        <i /> Live
+        <i /> Auto-refresh
       </button>
       <button
         type="button"

@@ -22,6 +22,9 @@ export function DrainsPage({ board }: { readonly board: Board }): JSX.Element {
         A drain runs jobs until its queues are empty or its budget is used up. A cron starts a new one each
         time. Each Durable Object has drains of its own, which go on while any of its queues has work.
       </p>
+      {lastDrain === undefined && drains.length === 0 && (
+        <p class="intro">Workers run jobs without drains. The first page shows their work.</p>
+      )}
       <LastDrainLine drain={lastDrain} />
       {notKeptBy !== undefined ? (
         <p class="empty">The {notKeptBy} broker keeps no history of earlier drains.</p>

@@ -27,12 +27,7 @@ export function QueuesPage({ board, range, isStale }: QueuesPageProps): JSX.Elem
   const { queues, history } = board;
   return (
     <>
-      <ProblemList
-        queues={queues}
-        lastDrain={board.lastDrain}
-        searchError={board.searchError}
-        isStale={isStale}
-      />
+      <ProblemList board={board} isStale={isStale} />
       <div class="bar">
         <Totals figures={figuresOf(board)} />
         {history !== undefined && <Range {...range} />}

@@ -9,11 +9,12 @@ import type { Problem, ProblemKind, Remedy } from "../../../../producer/problems
 import { ADD_CRON, NO_DRAIN_YET } from "../../../../worker/drain/report_words.ts";
 import type { QueueProblems } from "../../../routes/problems.ts";
 import { type ApiError, call, queuePath, usePolled } from "../api.ts";
-import { type BoardQueue, concernsOf, total } from "../board.ts";
+import { type Board, type BoardQueue, concernsOf, total } from "../board.ts";
 import { capital, clock, count, counted, firstLine, fromNow, searchOf, withoutName } from "../format.ts";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
 import { Diagnoses, LastDrainLine } from "./diagnosis.tsx";
+import { isStandstill, Silence, useOverdue } from "./silence.tsx";
 
 const POLL_MS = 20_000;
 /** So many queues are shown at first, and so many groups. */
@@ -79,18 +80,18 @@ function gapsOf(queues: readonly BoardQueue[], checks: readonly Check[]): string
 }
 
 interface ProblemsProps {
-  readonly queues: readonly BoardQueue[];
-  readonly lastDrain: BoardQueue["lastDrain"];
-  readonly searchError: string | undefined;
+  readonly board: Board;
   /** True if the last poll of the queues has failed. */
   readonly isStale: boolean;
 }
 
-export function ProblemList({ queues, lastDrain, searchError, isStale }: ProblemsProps): JSX.Element {
+export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
+  const { queues, lastDrain, searchError } = board;
   const [isWhole, setWhole] = useState(false);
   // The failures and pauses of other queues may be another app's.
   const own = queues.filter(({ declared }) => declared !== false);
   const checks = useChecks(own);
+  const overdue = useOverdue(own, board.at);
   if (queues.length === 0) return <h1 tabIndex={-1}>There are no queues yet</h1>;
   const order = Object.keys(KINDS);
   const groups = (checks ?? [])
@@ -105,13 +106,15 @@ export function ProblemList({ queues, lastDrain, searchError, isStale }: Problem
   // Listing queues is an optional permission, so its lack is only noted.
   if (searchError) gaps.unshift(`Jobs may wait in queues that this app does not declare. ${searchError}`);
   const awaitsCron = isFine && queues.some((one) => one.awaitsCron);
+  const isStill = isStandstill(own, overdue);
   const hidden = isWhole
     ? 0
-    : total([diagnosed, concerns, groups].map(({ length }) => Math.max(0, length - FIRST)));
+    : total([diagnosed, overdue, concerns, groups].map(({ length }) => Math.max(0, length - FIRST)));
   const most = isWhole ? undefined : FIRST;
 
   let title = checks === undefined ? "Checking the queues…" : "Not everything could be checked";
   if (isFine) title = `${own.length === 1 ? "The queue is" : `All ${own.length} queues are`} fine`;
+  if (isStill) title = "No jobs are starting";
   if (awaitsCron) title = "Waiting for the first cron";
   if (troubled > 0) title = `${counted(troubled, "queue")} need${troubled === 1 ? "s" : ""} a look`;
   if (storeError) title = "The broker refuses writes";
@@ -119,7 +122,15 @@ export function ProblemList({ queues, lastDrain, searchError, isStale }: Problem
     <section class="concerns">
       <h1 tabIndex={-1}>{title}</h1>
       {awaitsCron && <p class="intro">{`${NO_DRAIN_YET}. ${ADD_CRON}.`}</p>}
-      {isFine && <p class="intro">Nothing is failing, blocked, paused or more than five minutes late.</p>}
+      {isFine && !isStill && (
+        <p class="intro">Nothing is failing, blocked, paused or more than five minutes late.</p>
+      )}
+      <Silence
+        board={board}
+        queues={own}
+        overdue={overdue.slice(0, most)}
+        isUnexplained={isStill && !storeError && diagnosed.length === 0}
+      />
       {storeError && <p class="cause">{firstLine(storeError, 500)}</p>}
       <Diagnoses queues={diagnosed.slice(0, most)} />
       {diagnosed.length === 0 && <LastDrainLine drain={lastDrain} />}

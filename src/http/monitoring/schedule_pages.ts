@@ -1,0 +1,91 @@
+/**
+ * Reads a part of a queue's schedules, so that a poll does not load thousands.
+ *
+ * @module
+ */
+import { MAX_RECORDS, offers, type QueueRecord } from "../../broker.ts";
+import type { ControlTarget } from "../../job/control_target.ts";
+import { shownId } from "../../names.ts";
+import { readUpgraded } from "../../schedules/adopt.ts";
+import { type ScheduleDetails, scheduleDetailsOf } from "../../schedules/details.ts";
+import { scheduleEditor } from "../../schedules/editor.ts";
+import { ALL_SCHEDULES, nameInRecord, readScheduleEntry } from "../../schedules/entry.ts";
+import { ScheduleStore } from "../../schedules/store.ts";
+
+export interface ScheduleQuery {
+  /** A part of the name, in any case. */
+  readonly search: string;
+  /** True for only the schedules whose time has come, earliest first. They have a single page. */
+  readonly isDue: boolean;
+  readonly limit: number;
+  readonly cursor: string | undefined;
+}
+
+export interface SchedulePage {
+  readonly schedules: readonly ScheduleDetails[];
+  /** Set if more schedules may match. */
+  readonly hasMore?: true | undefined;
+  /** Leads to the next page. */
+  readonly cursor?: string | undefined;
+}
+
+/** A schedule with its place in the order of the pages. */
+type Placed = readonly [place: string, schedule: ScheduleDetails];
+
+/**
+ * Returns a page of schedules. A search reads on until the page is full.
+ *
+ * @param inCode the names of the schedules that the worker's code declares, if it is known.
+ */
+export async function schedulePage(
+  { broker, queue, platform }: ControlTarget,
+  inCode: readonly string[] | undefined,
+  { search, isDue, limit, cursor = "" }: ScheduleQuery,
+): Promise<SchedulePage> {
+  const matches = (name: string): boolean => name.toLowerCase().includes(search.toLowerCase());
+  const pageOf = (found: readonly Placed[], hasMore = found.length > limit): SchedulePage => ({
+    schedules: found.slice(0, limit).map(([, schedule]) => schedule),
+    ...(hasMore && { hasMore, cursor: isDue ? undefined : found[limit - 1]?.[0] }),
+  });
+
+  if (!offers(queue, "records")) {
+    const all = (await scheduleEditor(broker, queue, platform, inCode).list()).filter((one) =>
+      matches(one.name),
+    );
+    const dueAt = ({ nextAt = Infinity }: ScheduleDetails): number => nextAt;
+    const found = isDue
+      ? all.filter((one) => dueAt(one) <= platform.wallNow()).sort((a, b) => dueAt(a) - dueAt(b))
+      : all.filter(({ name }) => name > cursor);
+    return pageOf(found.map((one) => [one.name, one]));
+  }
+
+  const store = new ScheduleStore(queue, platform);
+  const names = inCode && new Set(inCode);
+  const placed = (record: QueueRecord): Placed[] => {
+    if (!record.name.startsWith(ALL_SCHEDULES.after) || !matches(shownId(nameInRecord(record.name))))
+      return [];
+    const entry = readScheduleEntry(record);
+    if (entry.isRemoved) return [];
+    const shown = entry.moved ? { ...entry, isPaused: true as const } : entry;
+    return [
+      [record.name.slice(ALL_SCHEDULES.after.length), scheduleDetailsOf(shown, entry.isDeclared, names)],
+    ];
+  };
+  if (isDue) {
+    const { records, hasMore } = await store.read({ kind: "due" });
+    const found = records.flatMap(placed);
+    return pageOf(found, hasMore || found.length > limit);
+  }
+
+  if (offers(queue, "jobIndex")) await readUpgraded(store);
+  const found: Placed[] = [];
+  let after: string | undefined = ALL_SCHEDULES.after + cursor;
+  // The first read usually fills the page. After it, records were left out, and more may be.
+  for (let most = search ? MAX_RECORDS : limit + 1; after && found.length <= limit; most = MAX_RECORDS) {
+    const range = { ...ALL_SCHEDULES, after, limit: Math.min(most, MAX_RECORDS) };
+    const { records, hasMore } = await store.read({ kind: "range", ...range });
+    found.push(...records.flatMap(placed));
+    after = hasMore ? records.at(-1)?.name : undefined;
+  }
+  return pageOf(found);
+}
