@@ -5,7 +5,7 @@
  */
 import { MAX_RECORDS, offers, type QueueRecord } from "../../broker.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
-import { shownId } from "../../names.ts";
+import { shownId, storedId } from "../../names.ts";
 import { readUpgraded } from "../../schedules/adopt.ts";
 import { type ScheduleDetails, scheduleDetailsOf } from "../../schedules/details.ts";
 import { scheduleEditor } from "../../schedules/editor.ts";
@@ -49,21 +49,21 @@ export async function schedulePage(
   });
 
   if (!offers(queue, "records")) {
-    const all = (await scheduleEditor(broker, queue, platform, inCode).list()).filter((one) =>
-      matches(one.name),
-    );
+    const listed = await scheduleEditor(broker, queue, platform, inCode).list();
+    const all = listed.filter(({ name }) => name > shownId(cursor) && matches(name));
     const dueAt = ({ nextAt = Infinity }: ScheduleDetails): number => nextAt;
     const found = isDue
       ? all.filter((one) => dueAt(one) <= platform.wallNow()).sort((a, b) => dueAt(a) - dueAt(b))
-      : all.filter(({ name }) => name > cursor);
-    return pageOf(found.map((one) => [one.name, one]));
+      : all;
+    return pageOf(found.map((one) => [storedId(one.name), one]));
   }
 
   const store = new ScheduleStore(queue, platform);
   const names = inCode && new Set(inCode);
+  const start = ALL_SCHEDULES.after + cursor;
   const placed = (record: QueueRecord): Placed[] => {
-    if (!record.name.startsWith(ALL_SCHEDULES.after) || !matches(shownId(nameInRecord(record.name))))
-      return [];
+    const isInRange = record.name > start && record.name < ALL_SCHEDULES.before;
+    if (!isInRange || !matches(shownId(nameInRecord(record.name)))) return [];
     const entry = readScheduleEntry(record);
     if (entry.isRemoved) return [];
     const shown = entry.moved ? { ...entry, isPaused: true as const } : entry;
@@ -79,7 +79,7 @@ export async function schedulePage(
 
   if (offers(queue, "jobIndex")) await readUpgraded(store);
   const found: Placed[] = [];
-  let after: string | undefined = ALL_SCHEDULES.after + cursor;
+  let after: string | undefined = start;
   // The first read usually fills the page. After it, records were left out, and more may be.
   for (let most = search ? MAX_RECORDS : limit + 1; after && found.length <= limit; most = MAX_RECORDS) {
     const range = { ...ALL_SCHEDULES, after, limit: Math.min(most, MAX_RECORDS) };

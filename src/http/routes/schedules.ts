@@ -48,7 +48,7 @@ export const SCHEDULES_PARAMETERS = options({
   search: v.optional(v.string()),
   due: v.optional(oneOf(["true", "false"])),
   limit: v.optional(wholeText(1, 1_000)),
-  cursor: v.optional(v.pipe(v.string(CURSOR), v.regex(/^\P{Cc}{1,190}$/u, CURSOR))),
+  cursor: v.optional(v.pipe(v.string(CURSOR), v.regex(/^[!-~]{1,190}$/, CURSOR))),
 });
 
 interface ScheduleRouteOptions {
@@ -69,9 +69,7 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
     const queue = c.req.param("queue");
     if ((search ?? due ?? limit ?? cursor) === undefined)
       return c.json({ queue, schedules: await (await open(queue)).list() });
-    const isDue = due === "true";
-    if (isDue && cursor !== undefined) throw new Refusal(400, "invalid-option", "Use either due or cursor");
-    const query = { search: search ?? "", isDue, limit: limit ?? 100, cursor };
+    const query = { search: search ?? "", isDue: due === "true", limit: limit ?? 100, cursor };
     const page = await schedulePage(await registry.target(queue), registry.schedulesOf(queue), query);
     return c.json({ queue, ...page });
   });

@@ -88,7 +88,7 @@ test("a minute after the last job, rates are zero and the page says what waits",
   await sees(page, "No jobs are starting", "h1");
   await sees(page, "check that a worker is running");
   expect((await textsOf(page, ".totals dd"))[0]).toBe("0");
-  expect(await page.$eval("body", (body) => body.innerText)).not.toMatch(/Live|fine|drain/);
+  expect((await textsOf(page, "body")).join()).not.toMatch(/Live|fine|drain/);
   expect(await page.$(".diagnosis")).toBeNull();
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(390);
   expect(await accessibilityFaults(page)).toEqual([]);
@@ -162,7 +162,7 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
     }
     expect(listed.toSorted()).toEqual([...names, "Zoë"]);
     expect((await app.json("queues/checks/schedules")).schedules).toHaveLength(listed.length);
-    for (const query of ["limit=0", "cursor=%00", "due=true&cursor=a"])
+    for (const query of ["limit=0", "cursor=%00"])
       expect((await app.json(`queues/checks/schedules?${query}`)).code).toBe("invalid-option");
 
     const page = await app.open("#/schedules", 390);

@@ -106,7 +106,7 @@ export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
   // Listing queues is an optional permission, so its lack is only noted.
   if (searchError) gaps.unshift(`Jobs may wait in queues that this app does not declare. ${searchError}`);
   const awaitsCron = isFine && queues.some((one) => one.awaitsCron);
-  const isStill = isStandstill(own, overdue);
+  const isStill = !isStale && isStandstill(own, overdue);
   const hidden = isWhole
     ? 0
     : total([diagnosed, overdue, concerns, groups].map(({ length }) => Math.max(0, length - FIRST)));
