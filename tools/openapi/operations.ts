@@ -31,7 +31,7 @@ import {
   RETRY_OPTIONS,
 } from "../../src/http/routes/queues.ts";
 import { RUN_ACTION_OPTIONS, RUNS_PARAMETERS } from "../../src/http/routes/runs.ts";
-import { SCHEDULE_OPTIONS } from "../../src/http/routes/schedules.ts";
+import { SCHEDULE_OPTIONS, SCHEDULES_PARAMETERS } from "../../src/http/routes/schedules.ts";
 import { MESSAGE_OPTIONS } from "../../src/http/routes/signals.ts";
 import { STREAM_PARAMETERS, STREAM_TOKEN } from "../../src/http/routes/streams.ts";
 import { ID } from "../../src/job/enqueue/new_jobs.ts";
@@ -428,6 +428,9 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "listSchedules",
     tag: "Schedules",
     summary: "Returns the queue's schedules",
+    description:
+      "With any parameter, it returns a page of `limit` schedules, by default 100. `search` is a part of the name. `due` selects those whose time has come, earliest first, and has one page.",
+    parameters: SCHEDULES_PARAMETERS,
     responses: { 200: response.SCHEDULES },
     errors: ["not-supported"],
   },

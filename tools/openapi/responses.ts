@@ -181,6 +181,8 @@ const QUEUE = shape<QueueReport>({
   sizes: described(v.nullable(SIZES), "Null if the broker cannot count jobs, and with `error`"),
   stats: described(v.nullable(STATS), "The counters of the worker beside the API. Null if there is none"),
   activity: v.optional(described(ACTIVITY, "The work of all workers, from the history in the broker")),
+  idleMs: v.optional(described(ms, "The time since a worker last had a job. Left out if no job is known")),
+  recordOverdueMs: v.optional(described(ms, "For how long a schedule or Eddy's own upkeep has been due")),
   diagnosis: v.optional(
     described(
       shape<QueueDiagnosis>({ cause: v.picklist(CAUSES), message: text, fix: text }),
@@ -575,7 +577,12 @@ export const JOB_COUNTS = v.object({
   queue: text,
   counts: v.object({ ready: count, delayed: count, running: count, failed: count }),
 });
-export const SCHEDULES = v.object({ queue: text, schedules: v.array(SCHEDULE) });
+export const SCHEDULES = v.object({
+  queue: text,
+  schedules: v.array(SCHEDULE),
+  hasMore: v.optional(described(v.literal(true), "Set if more schedules may match")),
+  cursor: v.optional(described(text, "Leads to the next page")),
+});
 export const REDRIVEN = v.object({ queue: text, ...redriven, absent: v.optional(redriven.absent) });
 export const CLEARED = v.object({ queue: text, cleared: described(count, "The number of deleted jobs") });
 export const PAUSED = v.object({ queue: text, paused: flag, forMs: v.optional(ms), key: v.optional(text) });
