@@ -61,7 +61,7 @@ export function connectionFailure(error: unknown, timeoutMs?: number): RequestFa
  */
 export function badResponse(status: number, why: string): RequestFailure {
   const isServersFault = status >= 500 || status === 429;
-  return new RequestFailure(isServersFault ? `answered with an error (HTTP ${status})` : why);
+  return isServersFault ? errorReply("", `HTTP ${status}`) : new RequestFailure(why);
 }
 
 export function refusedToken(variable: string | undefined): RequestFailure {
@@ -80,13 +80,32 @@ const HARMLESS = [
   /^ERR max [a-z ]{1,40} exceeded/,
   /^ERR (?:Cannot reach Redis at \S+|Lost the connection to Redis|Redis did not answer)/,
   /^OOM command not allowed when used memory > 'maxmemory'/,
-  /^MISCONF Redis is configured to save RDB snapshots/,
   /^READONLY You can't write against a read only/,
   /^LOADING Redis is loading the dataset in memory/,
   /^BUSY Redis is busy running a script/,
   /^CLUSTERDOWN/,
   /^ERR Redis refuses the connection: (?:ERR DB index is out of range|[A-Z]{1,30}(?= ))/,
   /^HTTP \d{3}$/,
+];
+
+const DISK_FAILS = "cannot write to its disk; free some space there";
+
+/**
+ * Error replies of a server that has stopped its work, each with its reason and its cure. They cannot contain
+ * a part of the command. The error of a script may quote them anywhere.
+ */
+const STOPPAGES: readonly (readonly [reply: RegExp, why: string])[] = [
+  [/MISCONF Redis is configured to save RDB snapshots/, DISK_FAILS],
+  [/MISCONF Errors writing to the AOF file(?:: No space left on device)?/, DISK_FAILS],
+  [
+    /database has been suspended for exceeding the defined budget limit/,
+    "has used up its budget; raise the budget, or choose a fixed plan",
+  ],
+  [
+    /database has been (?:temporarily rate-limited|suspended)/,
+    "is blocked by its provider; ask the provider's support",
+  ],
+  [/^HTTP 429$/, "limits the rate of requests; wait, or raise that limit"],
 ];
 
 /** Upstash's errors for too much data. The error of a script may quote them anywhere. */
@@ -118,9 +137,16 @@ export const DENIED: readonly string[] = ["The user executing the script can't",
 
 /** True if a response says that the server does not serve the request's path. Some take it for a command. */
 export function isUnknownPath(status: number, body: string): boolean {
+  return (
+    [400, 403, 404, 405, 501].includes(status) && !body.startsWith("[") && knownErrorIn(body) === undefined
+  );
+}
+
+/** Returns the error in the body of a response, if it is about the server and not about the request. */
+export function knownErrorIn(body: string): string | undefined {
   const error = /"error": ?"([^"]*)/.exec(body)?.[1] ?? "";
-  const hasOtherCause = body.startsWith("[") || HARMLESS.some((pattern) => pattern.test(error));
-  return [400, 403, 404, 405, 501].includes(status) && !hasOtherCause;
+  const patterns = [...HARMLESS, ...STOPPAGES.map(([reply]) => reply)];
+  return patterns.some((pattern) => pattern.test(error)) ? error : undefined;
 }
 
 /** Returns the harmless part of an error reply, or else its code and the line of the script. */
@@ -193,5 +219,9 @@ export function errorReply(
     return new RequestFailure(why);
   }
   const outcome = NOTHING_DONE.test(text) ? "unchanged" : "unknown";
+  for (const [reply, why] of STOPPAGES) {
+    const words = reply.exec(text)?.[0];
+    if (words) return new RequestFailure(`answered with an error (${words}), because it ${why}`, outcome);
+  }
   return new RequestFailure(`answered with an error (${shown})`, outcome);
 }

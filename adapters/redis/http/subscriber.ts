@@ -6,7 +6,13 @@
  * @module
  */
 import { BrokerError } from "../../kit/core.ts";
-import { badResponse, connectionFailure, RequestFailure } from "../connection/errors.ts";
+import {
+  badResponse,
+  connectionFailure,
+  errorReply,
+  knownErrorIn,
+  RequestFailure,
+} from "../connection/errors.ts";
 import type { RedisClient, WatchOptions } from "../connection/transport.ts";
 import { PING, passOnNews } from "../delivery/watch.ts";
 
@@ -81,7 +87,10 @@ class Subscription {
     const response = await this.#client.post(path, { accept: "text/event-stream", signal });
     const isStream = response.headers.get("content-type")?.startsWith("text/event-stream") === true;
     if (!response.ok || !isStream || response.body === null) {
-      await response.body?.cancel();
+      // A response with a good status may never end.
+      const error = knownErrorIn(response.ok ? "" : await response.text());
+      if (error !== undefined) throw errorReply("watch", error);
+      if (response.ok) await response.body?.cancel();
       const why = `offers no subscriptions (HTTP ${response.status}), so the worker polls for jobs`;
       throw badResponse(response.status, why);
     }

@@ -96,3 +96,20 @@ test.each(["DB capacity quota exceeded", "max single record size exceeded"])("%s
     expect(replied(text)).not.toBeInstanceOf(BrokerRefusedError);
   }
 });
+
+test.each([
+  ["MISCONF Errors writing to the AOF file: No space left on device", "No space left on device"],
+  ["MISCONF Errors writing to the AOF file: Input/output error", "cannot write to its disk"],
+  [
+    "MISCONF Redis is configured to save RDB snapshots, but it's currently unable",
+    "cannot write to its disk",
+  ],
+  ["ERR This database has been suspended for exceeding the defined budget limit.", "raise the budget"],
+  ["ERR Your database has been temporarily rate-limited, please contact support", "temporarily rate-limited"],
+])("the reason is kept of %s", (reply, reason) => {
+  for (const text of [`${reply} SECRET`, `ERR Error running script: SECRET: -${reply}`]) {
+    expect(replied(text).message).toContain(reason);
+    expect(replied(text).message).not.toContain("SECRET");
+    expect(replied(text)).not.toBeInstanceOf(BrokerRefusedError);
+  }
+});
