@@ -127,6 +127,8 @@ export interface ScheduleHost {
   /** True if no job can start, so that the next claim may be far off. */
   isFull(): boolean;
   failed(error: Error, retryInMs: number | undefined): void;
+  /** @internal Called when the keeper has done its work, or has none. */
+  caughtUp?(): void;
   /** Called when the keeper is no longer busy. The consumer then claims again. */
   done(): void;
 }

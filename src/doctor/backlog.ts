@@ -6,7 +6,7 @@
 import type { BrokerQueue, QueueSizes } from "../broker.ts";
 import { type Finding, failed, ok, skipped, warning } from "../diagnostics.ts";
 import { QueueAbsentError } from "../errors.ts";
-import { FAULTS } from "../worker/diagnosis/causes.ts";
+import { brokerFailure, FAULTS } from "../worker/diagnosis/causes.ts";
 import {
   type DiagnosedApp,
   diagnoseQueues,
@@ -65,7 +65,8 @@ export async function checkBacklogs(
     return names.some((name) => isOwn(app, name)) ? [] : names;
   });
   const findings = queues.map(({ name, reading: { sizes }, otherwise, diagnosis }) => {
-    if (diagnosis === undefined || otherwise.status === "failed") return otherwise;
+    const isUnread = otherwise.status === "failed" && diagnosis?.cause !== "broker-failed";
+    if (diagnosis === undefined || isUnread) return otherwise;
     const isFault = FAULTS.some((cause) => cause === diagnosis.cause);
     const finding = isFault ? failed : ofOtherApps.includes(name) ? skipped : warning;
     const counts = sizes?.dead || sizes?.delayed ? ` (${sizes.held} running${otherCounts(sizes)})` : "";
@@ -73,6 +74,16 @@ export async function checkBacklogs(
   });
   const own = queues.filter(({ name }) => isOwn(app, name));
   return [...checkLastDrain(own, app.platform.wallNow()), ...findings];
+}
+
+/** Returns the lasting errors of the worker beside the app, for a broker that cannot be asked. */
+export function checkWorkerAlone({ definition, brokerErrorOf }: DiagnosedApp): Finding[] {
+  return (definition?.queues ?? []).flatMap(({ handler: { queue } }) => {
+    const error = brokerErrorOf?.(queue.name);
+    if (error === undefined) return [];
+    const { message, fix } = brokerFailure(error);
+    return failed(CHECK, `Queue ${queue.name}: ${message}`, fix);
+  });
 }
 
 function checkLastDrain(queues: readonly (Backlog & QueueCondition)[], now: number): Finding[] {

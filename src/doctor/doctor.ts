@@ -14,7 +14,7 @@ import {
 } from "../diagnostics.ts";
 import type { Platform } from "../platform.ts";
 import type { DiagnosedApp } from "../worker/diagnosis/diagnose_queues.ts";
-import { type Backlog, checkBacklogs, readBacklog } from "./backlog.ts";
+import { type Backlog, checkBacklogs, checkWorkerAlone, readBacklog } from "./backlog.ts";
 import { DOCTOR_CHECKS } from "./checks.ts";
 import { failedFinding, reasonOf } from "./failure.ts";
 import { cleanUp, DOCTOR_STOPPED, runCheck } from "./run_check.ts";
@@ -70,7 +70,7 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
       findings.push(...((await diagnostics?.inspect?.()) ?? []));
     } catch (error) {
       const rest = [...CHECK_NAMES, "backlog"].map((check) => skipped(check, "Needs a connection"));
-      findings.push(failedFinding("connection", error), ...rest);
+      findings.push(failedFinding("connection", error), ...rest, ...checkWorkerAlone(options));
       return report();
     }
     // These go first, because they may take up the last queues that a plan allows. Deleting them takes an

@@ -1,5 +1,6 @@
 import { type Finding, failed } from "../diagnostics.ts";
 import { isEddyError } from "../errors.ts";
+import { BROKER_FIX } from "../worker/diagnosis/causes.ts";
 
 /** Returns an error's text. Only Eddy's own messages are shown, because others may contain a secret. */
 export function reasonOf(error: unknown): string {
@@ -10,9 +11,5 @@ export function reasonOf(error: unknown): string {
 /** Returns the finding for a check that threw. A refusal names its fix itself. */
 export function failedFinding(check: string, error: unknown): Finding {
   if (isEddyError(error) && error.code !== "broker-failed") return failed(check, error.message);
-  return failed(
-    check,
-    reasonOf(error),
-    "Check the broker's address, and that it is up and within its limits",
-  );
+  return failed(check, reasonOf(error), BROKER_FIX);
 }

@@ -122,6 +122,7 @@ export function createApp(options: AppOptions): Hono {
   const guarded = guard(checked);
   const registry = new QueueRegistry(definition, broker, platform);
   worker?.done.catch((error: unknown) => (registry.workerError = shownReason(error)));
+  registry.brokerErrorOf = worker?.brokerErrorOf;
   const drains = new PastDrains();
   const history = worker && new WorkerHistory({ worker, broker, platform });
   const health = new Health(registry, platform, worker && watchWorker(worker));

@@ -40,6 +40,7 @@ export class QueueRegistry {
   #searching: Promise<QueueSearch> | undefined;
   /** Why the worker beside the app has ended. */
   workerError: string | undefined;
+  brokerErrorOf: DiagnosedApp["brokerErrorOf"];
 
   /** @param searches is passed by a server that creates an app for each request. */
   constructor(
@@ -56,8 +57,8 @@ export class QueueRegistry {
   }
 
   get app(): DiagnosedApp {
-    const { broker, workerError } = this;
-    return { broker, platform: this.#platform, definition: this.#definition, workerError };
+    const { broker, workerError, brokerErrorOf } = this;
+    return { broker, platform: this.#platform, definition: this.#definition, workerError, brokerErrorOf };
   }
 
   /** The names of the queues that the worker declares. */

@@ -78,6 +78,7 @@ export interface QueueView<Call extends CallView = CallView>
   readonly lastChances: readonly JobView[];
   readonly calls: View<Chain<Call>, "all">;
   readonly verdicts: readonly VerdictView[];
+  readonly saves: { readonly size: number };
   readonly requests: readonly RequestView[];
 }
 

@@ -80,10 +80,6 @@ export class FailureLog {
         return this.#refused(event);
       case "brokerError":
         return event.error instanceof BrokerRefusedError ? this.#refused(event) : this.#brokerFailed(event);
-      case "claimed":
-      case "settled":
-      case "renewed":
-        return this.#brokerReplied(event.queue);
     }
   };
 
@@ -134,7 +130,8 @@ export class FailureLog {
     });
   }
 
-  #brokerReplied(queue: string): void {
+  /** Call when the requests that failed work again. */
+  brokerRecovered(queue: string): void {
     const trouble = this.#trouble.get(queue);
     if (trouble === undefined || !trouble.isFailing) return;
     trouble.isFailing = false;

@@ -75,7 +75,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
   }
 
   async send(request: RequestView): Promise<ExchangeReply> {
-    const { queue, state, recorder, context } = this.deps;
+    const { queue, state, recorder, context, failures } = this.deps;
     if (request.renew.length > 0) this.#warnOfLongCalls(request.sentAt);
     // After a failure the history waits, because a note that cannot be stored must not hold up jobs.
     const canRide = state.failures === 0 && request.abandon === undefined;
@@ -88,6 +88,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     // If the paused keys cannot be read, the request is repeated and brings the same jobs.
     const reading = reply.claimed && this.keys.refresh(reply.claimed);
     if (reading) await reading;
+    failures.answered(state, request, Boolean(reply.claimed?.deliveries.length));
     for (const { jobId, message, isDead } of reply.warnings ?? []) {
       this.#warn(jobId, message);
       if (isDead)

@@ -52,6 +52,7 @@ export class RecordKeeper implements ScheduleKeeper {
   /** Needs no claim of its own, because pages can wait for the next poll. */
   claimed(records: RecordSummary | undefined, host: ScheduleHost): number {
     const { platform, log } = this.context;
+    if (records?.dueInMs !== 0) host.caughtUp?.();
     if (records?.dueInMs !== 0 || this.isBusy || platform.now() < this.retryAt) return Infinity;
     void this.work(host, async () => {
       const due = await this.send("readRecords", () => this.#queue.readRecords({ kind: "due" }));
@@ -77,6 +78,7 @@ export class RecordKeeper implements ScheduleKeeper {
     try {
       await work();
       this.#failures = 0;
+      host.caughtUp?.();
     } catch (error) {
       this.#failed(host, asError(error));
     }

@@ -151,6 +151,11 @@ export class ScheduleLink implements ScheduleHost {
     events.emit({ type: "brokerError", queue: state.name, verb: "schedules", error, retryInMs });
   }
 
+  caughtUp(): void {
+    const { failures, state } = this.#deps;
+    failures.worked(state.name, "schedules");
+  }
+
   done(): void {
     const { state, changed } = this.#deps;
     state.worker.pollAgain(state.name);

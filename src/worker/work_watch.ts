@@ -25,7 +25,7 @@ export class WorkWatch {
 
   /** Begins to watch. Resolves when that worked or failed. Never rejects. */
   async start(): Promise<void> {
-    const { platform, context, queue, state } = this.#deps;
+    const { platform, context, queue, state, failures } = this.#deps;
     const { requestTimeoutMs } = state.options.settings;
     if (!offers(queue, "watch")) return;
     let isOver = false;
@@ -59,6 +59,7 @@ export class WorkWatch {
       if (isOver || this.#isClosed) return;
       this.#watch = watch;
       this.#failures = 0;
+      failures.worked(state.name, "watch");
       state.setWatched(true);
       // Jobs may have come between the last claim and now.
       this.#claimSoon(false);

@@ -46,6 +46,8 @@ export interface RunningWorker {
   /** Resolves when the worker has stopped. Rejects with `BrokerRefusedError` if the broker refused it. */
   readonly done: Promise<void>;
   stats(): readonly QueueStats[];
+  /** @internal Returns the error with which the requests for this queue keep failing. */
+  readonly brokerErrorOf?: (queue: string) => string | undefined;
   /** Adds an event listener. Returns a function that removes it. */
   on(listener: EventListener): () => void;
 }
@@ -127,6 +129,7 @@ export async function launchWorker(definition: WorkerDefinition, deps: WorkerDep
     stop,
     done: done.promise,
     stats: () => statsOf(loop),
+    brokerErrorOf: (queue) => loop.failures.lastingError(queue),
     on: (listener) => events.on(listenerIn(inEmptyContext, listener)),
   };
 }

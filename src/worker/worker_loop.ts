@@ -13,6 +13,7 @@ import { Loop } from "../loop/loop.ts";
 import type { QueueView } from "../loop/views.ts";
 import { addRunningJobs, type RunningJobs } from "../util/running_jobs.ts";
 import type { ActiveCall } from "./active_call.ts";
+import { BrokerFailures } from "./broker_failures.ts";
 import { QueueEvents } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
 import { hasHistory } from "./history/activity.ts";
@@ -26,6 +27,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
   /** In the order of `state.queues`. */
   readonly queueEvents: QueueEvents[] = [];
   readonly recorders: HistoryRecorder[] = [];
+  readonly failures: BrokerFailures;
   readonly #runners: QueueRunner[] = [];
   readonly #deps: WorkerLoopDeps;
   readonly #sharedPolls: SharedPolls | undefined;
@@ -41,8 +43,12 @@ export class WorkerLoop extends Loop implements RunningJobs {
     // For a single queue, a survey would save no request, and add one before each job that it finds.
     if (sharedPolls && broker.survey && queues.length > 1)
       this.#sharedPolls = new sharedPolls(deps, this.changed);
-    if (log)
-      events.on(new FailureLog(platform, (...line) => this.state.runDetached(() => log(...line))).listener);
+    const failureLog =
+      log && new FailureLog(platform, (...line) => this.state.runDetached(() => log(...line)));
+    if (failureLog) events.on(failureLog.listener);
+    const onRecovery = (queue: string): void => failureLog?.brokerRecovered(queue);
+    this.failures = new BrokerFailures({ platform, queues: this.state.queues, onRecovery });
+    events.on(this.failures.listener);
   }
 
   /**
@@ -100,6 +106,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
     const { broker, queues, maxHeldBytes, leasePrefix, refused, watch, handOver } = this.#deps;
     const events = new QueueEvents(opened.queue.name, this.#deps.events);
     this.queueEvents.push(events);
+    this.failures.worked(events.queue, "open");
     const consumer = this.add<ActiveCall>({
       broker,
       queue: opened.queue,
@@ -141,6 +148,7 @@ export class WorkerLoop extends Loop implements RunningJobs {
       takeSchedule,
       context: contextOf(this.#deps, workerQueue, queue, state, events, () => runner, changed),
       events,
+      failures: this.failures,
       budget,
       onCutShort,
       recorder: this.#newRecorder(queue, state, events),

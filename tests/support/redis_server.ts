@@ -5,7 +5,7 @@
  */
 
 import { writeFileSync } from "node:fs";
-import { rm } from "node:fs/promises";
+import { mkdir, rm } from "node:fs/promises";
 import { createClient } from "@redis/client";
 import { freePort, KeptProcess, READY_MS, startKept } from "./kept_server.ts";
 import { program } from "./programs/program.ts";
@@ -80,6 +80,15 @@ export class RedisServer {
 
   thaw(): void {
     this.#process?.signal("SIGCONT");
+  }
+
+  /** Makes snapshots fail, as a full disk does, or work again. While they fail, Redis refuses writes. */
+  async failSnapshots(fail: boolean): Promise<void> {
+    const file = `${this.#directory}/dump.rdb`;
+    await rm(file, { recursive: true, force: true });
+    if (fail) await mkdir(file);
+    await this.command("CONFIG", "SET", "save", "3600 1");
+    await this.command("BGSAVE");
   }
 
   /**

@@ -15,7 +15,7 @@ import { lastDrainWords } from "../drain/report_words.ts";
 import { LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";
 
 /** With one of these causes, the app can run no job. */
-export const FAULTS = ["options-refused", "worker-stopped", "drain-failed"] as const;
+export const FAULTS = ["options-refused", "worker-stopped", "broker-failed", "drain-failed"] as const;
 export const CAUSES = [
   ...FAULTS,
   "full",
@@ -47,7 +47,11 @@ export interface QueueFacts extends QueueReading {
   readonly refusal: string | undefined;
   /** Why the worker beside the app has ended. */
   readonly workerError: string | undefined;
+  /** @internal The error with which that worker's requests for the queue keep failing. */
+  readonly brokerError?: string | undefined;
   readonly lastDrain: LastDrain | undefined;
+  /** @internal True if the app's host cannot run a worker. */
+  readonly isForDrains?: boolean;
   /** Set if this queue's jobs used up that drain's time: how many of their handlers outlasted it. */
   readonly abandoned: number | undefined;
   /** The latest `lastAt` of all queues of that drain. */
@@ -60,6 +64,11 @@ const FAILING_MS: number = 3 * NOTE_EVERY_MS;
 const CONNECTION_WAIT_MS = 120_000;
 const CONNECTIONS_PER_OBJECT = 5;
 
+/** The advice for any error of a broker. An adapter that knows the cause puts its cure into the error. */
+export const BROKER_FIX =
+  "Remove the cause that the error names. If it names none, check that the broker is reachable and has free disk space, and read its log";
+const START_WORKER =
+  "Start a worker, or read the log of the one that should be running. If you use a cron instead, check that it runs";
 const START_ONE =
   "Start a worker, or check that the cron runs and drains this queue. If it throws, its log has the error";
 const ADD_HANDLER =
@@ -96,7 +105,7 @@ export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undef
 }
 
 function faultOf(
-  { refusal, workerError, lastDrain, lastAt = 0, anyLastAt }: QueueFacts,
+  { refusal, workerError, brokerError, full, lastDrain, lastAt = 0, anyLastAt }: QueueFacts,
   undrainedMs: number | undefined,
   now: number,
 ): QueueDiagnosis | undefined {
@@ -112,12 +121,22 @@ function faultOf(
       fix: "Remove that cause if it remains, and restart the process",
     };
   }
+  // A broker that reports what is full has the better advice.
+  if (brokerError !== undefined && !full) return brokerFailure(brokerError);
   // A later job of this queue ends the alarm. Unless work is late, the alarm also expires, and a later job of
   // any of the drain's queues ends it.
   const countsFrom = undrainedMs === undefined ? Math.max(anyLastAt, now - FAILING_MS) : lastAt;
   if (lastDrain?.error === undefined || lastDrain.at < countsFrom) return undefined;
   const fix = "Remove that cause, and check that the cron runs";
   return { cause: "drain-failed", message: lastDrainWords(lastDrain, now), fix };
+}
+
+/** Returns the diagnosis for a worker's lasting error. */
+export function brokerFailure(error: string): QueueDiagnosis {
+  // Without the verb, queues that fail for one reason have one message.
+  const why = error.replace(/^Cannot [a-z ]+: /, "");
+  const message = `The worker is running, but its requests to the broker fail: ${why}`;
+  return { cause: "broker-failed", message, fix: BROKER_FIX };
 }
 
 type Why = readonly [cause: QueueDiagnosis["cause"], why: string, fix: string];
@@ -154,7 +173,10 @@ function whyLate(facts: QueueFacts, sizes: QueueSizes, isUndrained: boolean, now
   if (limit !== undefined && (budgetFix === undefined || wereOthersSlow)) return ["limits", ...limit];
   if (budgetFix !== undefined)
     return ["budget", drained, isUndrained ? `${budgetFix}. Also check that the cron still runs` : budgetFix];
-  if (isUndrained || held === 0) return ["not-drained", drained, START_ONE];
+  if (isUndrained || held === 0)
+    return lastDrain || facts.isForDrains
+      ? ["not-drained", drained, START_ONE]
+      : ["not-drained", "No worker takes jobs from this queue", START_WORKER];
   const limits = rules === undefined ? "" : " and its limits";
   if (facts.objects && concurrency)
     return ["behind", "The queue's objects are busy", doublingFix(name, concurrency, facts.objects, limits)];

@@ -20,6 +20,8 @@ export interface DiagnosedApp {
   readonly definition?: WorkerDefinition | undefined;
   /** Why the worker beside the app has ended. */
   readonly workerError?: string | undefined;
+  /** @internal Returns the error with which that worker's requests for a queue keep failing. */
+  readonly brokerErrorOf?: ((queue: string) => string | undefined) | undefined;
 }
 
 export interface QueueCondition {
@@ -33,7 +35,7 @@ export interface QueueCondition {
 
 /** Returns the condition of each queue. Pass all queues of the app, because one has the note for all. */
 export async function diagnoseQueues(
-  { broker, platform, definition, workerError }: DiagnosedApp,
+  { broker, platform, definition, workerError, brokerErrorOf }: DiagnosedApp,
   readings: ReadonlyMap<string, QueueReading>,
 ): Promise<ReadonlyMap<string, QueueCondition>> {
   const refused = await refusedQueues(definition, broker, platform);
@@ -56,9 +58,11 @@ export async function diagnoseQueues(
       concurrency: definition && (slots.get(name) ?? 0),
       refusal: refused.get(name),
       workerError,
+      brokerError: brokerErrorOf?.(name),
       runsIn: definition?.runsIn,
       objects: definition?.objects?.get(name),
       lastDrain,
+      isForDrains: platform.name === "workers",
       abandoned: last && abandonedIn(last, name),
       anyLastAt: Math.max(0, ...lastAts),
     };

@@ -8,7 +8,7 @@ function listening() {
   const platform = new SimulatedPlatform();
   const lines: [LogLevel, string, Record<string, unknown>][] = [];
   const log = new FailureLog(platform, (...line) => lines.push(line));
-  return { platform, lines, tell: log.listener };
+  return { platform, lines, tell: log.listener, recover: () => log.brokerRecovered("q") };
 }
 
 const job = { queue: "q", jobId: "j", leaseId: "l" };
@@ -79,7 +79,6 @@ describe("the broker", () => {
     error: new Error("refused"),
     retryInMs: 12.7,
   };
-  const claimed: EddyEvent = { type: "claimed", queue: "q", leaseId: "l", asked: 1, got: 1, tookMs: 1 };
 
   test("a refusal is logged once for all queues", () => {
     const { lines, tell } = listening();
@@ -94,13 +93,13 @@ describe("the broker", () => {
   });
 
   test("a failing broker is logged at once, then every five seconds, and its recovery once", async () => {
-    const { platform, lines, tell } = listening();
+    const { platform, lines, tell, recover } = listening();
     for (let n = 0; n < 100; n += 1) {
       tell(failed);
       await platform.pass(100);
     }
-    tell(claimed);
-    tell(claimed);
+    recover();
+    recover();
     const line = { queue: "q", verb: "claim", error: "refused", retryInMs: 13 };
     expect(lines).toEqual([
       ["warn", "The broker failed; retrying", line],
@@ -110,10 +109,10 @@ describe("the broker", () => {
   });
 
   test("a broker that fails and recovers all the time does not fill the log", async () => {
-    const { platform, lines, tell } = listening();
+    const { platform, lines, tell, recover } = listening();
     for (let n = 0; n < 500; n += 1) {
       tell(failed);
-      tell(claimed);
+      recover();
       await platform.pass(20);
     }
     expect(lines.length).toBeLessThanOrEqual(4);

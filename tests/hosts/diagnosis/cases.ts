@@ -71,7 +71,11 @@ export const CASES = {
   },
   "nothing was ever started": {
     isStarted: false,
-    queues: { mails: { late: THREE, cause: "not-drained", says: "No drain has been recorded" }, idle: {} },
+    queues: {
+      mails: { only: DRAINS, late: THREE, cause: "not-drained", says: "No drain has been recorded" },
+      reports: { only: ["worker"], late: THREE, cause: "not-drained", says: "No worker takes jobs" },
+      idle: {},
+    },
   },
   "the drains have stopped": {
     isStarted: false,
@@ -161,6 +165,11 @@ export const CASES = {
     losesLogin: true,
     queues: { mails: { cause: "worker-stopped", says: "restart the process" } },
     health: 503,
+  },
+  "the broker refuses the worker's writes": {
+    only: ["worker"],
+    refusedWrites: "reports",
+    queues: { reports: { every: "1s", cause: "broker-failed", says: "its requests to the broker fail" } },
   },
   "the broker's token is wrong": {
     token: "wrong",

@@ -36,21 +36,24 @@ export const BROKERS = {
         upstash.fullKey = `eddy:{${name}}:dead`;
         this.url = upstash.url;
       },
+      refuseWrites: () => redis.server.failSnapshots(true),
       pass: (ms) => passRedisTime(redis.server, ms),
     };
   },
   async NATS(stack) {
     const login = (token) => `authorization { token: "${token}" }`;
     const nats = stack.adopt(await startNats({ config: login(TOKEN) }), (one) => one.stop());
+    async function updateStream(stream, config) {
+      const client = await connect({ servers: nats.url, token: TOKEN });
+      await (await client.jetstreamManager()).streams.update(stream, config);
+      await client.close();
+    }
     return {
       url: nats.url,
       connect: () => new NatsBroker({ url: nats.url, token: TOKEN }),
       acceptOnly: (token) => nats.reconfigure(login(token)),
-      async fillDeadLetters(name) {
-        const client = await connect({ servers: nats.url, token: TOKEN });
-        await (await client.jetstreamManager()).streams.update(`EDDY_DEAD_${name}`, { max_bytes: 1 });
-        await client.close();
-      },
+      fillDeadLetters: (name) => updateStream(`EDDY_DEAD_${name}`, { max_bytes: 1 }),
+      refuseWrites: (name) => updateStream(`EDDY_JOBS_${name}`, { max_msg_size: 1 }),
     };
   },
 };
@@ -94,7 +97,7 @@ async function fill({ connect }, queues) {
   await broker.close();
 }
 
-async function onBun(app, { token = TOKEN, isStarted = true, losesLogin }, broker, stack) {
+async function onBun(app, { token = TOKEN, isStarted = true, losesLogin, refusedWrites }, broker, stack) {
   process.env.EDDY_BROKER_TOKEN = token;
   const jobs = stack.adopt(appOf(eddy, app), (one) => one.close());
   const fetch = jobs.dashboard({ authorize: () => true });
@@ -102,6 +105,7 @@ async function onBun(app, { token = TOKEN, isStarted = true, losesLogin }, broke
   stack.defer(() => server.stop(true));
   // The diagnosis has to show these errors.
   const worker = isStarted && (await jobs.start().catch(() => {}));
+  if (refusedWrites) await broker.refuseWrites(refusedWrites);
   if (losesLogin) {
     await broker.acceptOnly("renewed");
     await worker.done.catch(() => {});
