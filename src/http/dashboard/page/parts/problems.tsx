@@ -79,6 +79,11 @@ function gapsOf(queues: readonly BoardQueue[], checks: readonly Check[]): string
   });
 }
 
+/** True if a diagnosis has the same reason as this error, which begins with its verb. */
+function isDiagnosed(error: string, queues: readonly BoardQueue[]): boolean {
+  return queues.some(({ diagnosis }) => diagnosis?.message.endsWith(error.replace(/^.*?: /, "")));
+}
+
 interface ProblemsProps {
   readonly board: Board;
   /** True if the last poll of the queues has failed. */
@@ -131,7 +136,7 @@ export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
         overdue={overdue.slice(0, most)}
         isUnexplained={isStill && !storeError && diagnosed.length === 0}
       />
-      {storeError && <p class="cause">{firstLine(storeError, 500)}</p>}
+      {storeError && !isDiagnosed(storeError, diagnosed) && <p class="cause">{firstLine(storeError, 500)}</p>}
       <Diagnoses queues={diagnosed.slice(0, most)} />
       {diagnosed.length === 0 && <LastDrainLine drain={lastDrain} />}
       <ul>
