@@ -104,7 +104,8 @@ export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
     .sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind) || b.count - a.count);
   const concerns = concernsOf(own);
   const storeError = checks?.find((check) => check.storeError)?.storeError;
-  const gaps = gapsOf(queues, checks ?? []);
+  // While the queues cannot be read, the page says why above this list.
+  const gaps = isStale ? [] : gapsOf(queues, checks ?? []);
   const diagnosed = queues.filter(({ diagnosis }) => diagnosis !== undefined);
   const troubled = new Set([...diagnosed, ...concerns, ...groups].map(({ queue }) => queue)).size;
   const isFine = checks !== undefined && !isStale && !storeError && troubled + gaps.length === 0;
