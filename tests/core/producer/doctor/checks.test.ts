@@ -167,7 +167,7 @@ const FAULTS: [string, Fault, ...RegExp[]][] = [
   [
     "a foreign error, without showing its text",
     () => ({ renew: () => Promise.reject(new TypeError("password")) }),
-    /^failed renewals: The broker threw an unexpected TypeError\. Check/,
+    /^failed renewals: The broker threw an unexpected TypeError\. Remove the cause/,
   ],
 ];
 
