@@ -27,7 +27,7 @@ const KINDS: Readonly<Record<ProblemKind, readonly [name: string, firstStep: str
     "blocked",
     "Fix the code or roll it back. The runs go on within five minutes, or when you resume them",
   ],
-  retrying: ["retrying", "Fix the cause before the attempts run out"],
+  retrying: ["retrying", "Fix the cause before the attempts run out, then retry them now"],
   failed: ["failed", "Fix the cause"],
 };
 
@@ -131,12 +131,18 @@ export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
       {isFine && !isStill && (
         <p class="intro">Nothing is failing, blocked, paused or more than five minutes late.</p>
       )}
-      <Silence
-        board={board}
-        queues={own}
-        overdue={overdue.slice(0, most)}
-        isUnexplained={isStill && !storeError && diagnosed.length === 0}
-      />
+      {isStale ? (
+        <p>
+          <strong>This page is out of date.</strong> It shows the queues as they were at {clock(board.at)}.
+        </p>
+      ) : (
+        <Silence
+          board={board}
+          queues={own}
+          overdue={overdue.slice(0, most)}
+          isUnexplained={isStill && !storeError && diagnosed.length === 0}
+        />
+      )}
       {storeError && !isDiagnosed(storeError, diagnosed) && <p class="cause">{firstLine(storeError, 500)}</p>}
       <Diagnoses queues={diagnosed.slice(0, most)} />
       {diagnosed.length === 0 && <LastDrainLine drain={lastDrain} />}
