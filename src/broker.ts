@@ -766,8 +766,11 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
   /**
    * Makes a delayed job or a dead letter ready now, the latter with no attempts. Returns the state that the
    * job was in. Other jobs stay as they are.
+   *
+   * @param ifDueAt takes only a delayed job for which `find` shows this `dueAt`, and otherwise returns
+   * undefined. A job that has run since may be a dead letter or sleep.
    */
-  runNow?(id: string): Promise<JobState | undefined>;
+  runNow?(id: string, ifDueAt?: number): Promise<JobState | undefined>;
 
   /**
    * Stops claims until `resume` is called, also across restarts. Held jobs go on.

@@ -150,7 +150,7 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
     cancel: (id) => queue.cancel(checkedId("cancel", id)),
     deleteDead: (id) => queue.deleteDead(checkedId("deleteDead", id)),
     forget: (id) => queue.forget(checkedId("forget", id)),
-    runNow: (id) => queue.runNow(checkedId("runNow", id)),
+    runNow: (id, ...rest) => queue.runNow(checkedId("runNow", id), ...rest),
     signal: (id, name, ...rest) => queue.signal(checkedId("signal", id), checkedId("signal", name), ...rest),
     writeRecords: (writes, jobs) => {
       checkRecordWrites(writes);

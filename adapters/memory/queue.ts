@@ -180,8 +180,10 @@ export class MemoryQueue implements BrokerQueue {
     return this.#store.forget(id, this.#connection.at().now);
   }
 
-  async runNow(id: string): Promise<JobState | undefined> {
-    return this.#changePending(id, "runNow") ?? this.#store.runNow(id, this.#connection.at().now);
+  async runNow(id: string, ifDueAt?: number): Promise<JobState | undefined> {
+    const at = this.#connection.at();
+    if (ifDueAt !== undefined && this.#store.find(id, ["delayed"], at)?.dueAt !== ifDueAt) return undefined;
+    return this.#changePending(id, "runNow") ?? this.#store.runNow(id, at.now);
   }
 
   async signal(

@@ -218,8 +218,8 @@ export class NatsQueue implements BrokerQueue {
     return this.#parts.tracking.singleJobs.forget(await this.#api("forget"), id);
   }
 
-  async runNow(id: string): Promise<JobState | undefined> {
-    return this.#parts.tracking.singleJobs.runNow(await this.#api("runNow"), id);
+  async runNow(id: string, ifDueAt?: number): Promise<JobState | undefined> {
+    return this.#parts.tracking.singleJobs.runNow(await this.#api("runNow"), id, ifDueAt);
   }
 
   async signal(

@@ -257,8 +257,9 @@ export class PostgresQueue implements BrokerQueue {
     return (await this.#call<boolean>("forget", { id })).reply;
   }
 
-  async runNow(id: string): Promise<JobState | undefined> {
-    return (await this.#call<JobState | null>("runNow", { id }, { name: "run_now" })).reply ?? undefined;
+  async runNow(id: string, ifDueAt?: number): Promise<JobState | undefined> {
+    const { reply } = await this.#call<JobState | null>("runNow", { id, due: ifDueAt }, { name: "run_now" });
+    return reply ?? undefined;
   }
 
   async signal(

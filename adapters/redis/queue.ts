@@ -352,7 +352,9 @@ export class RedisQueue implements BrokerQueue {
     return (details[0] ?? "unknown") as SignalResult;
   }
 
-  async runNow(id: string): Promise<JobState | undefined> {
+  async runNow(id: string, ifDueAt?: number): Promise<JobState | undefined> {
+    if (ifDueAt !== undefined)
+      return (await this.#runNow({ id, states: ["delayed"], more: [String(ifDueAt)] })).state;
     const { state } = await this.#runNow({ id, states: ALL_STATES });
     // The next job with this id may be delayed already. See `NewJob.unique`.
     if (state === "held") return (await this.#runNow({ id, states: ["delayed"] })).state ?? state;

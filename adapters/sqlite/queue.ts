@@ -311,14 +311,15 @@ export class SqliteQueue implements BrokerQueue {
     return found !== undefined;
   }
 
-  async runNow(id: string): Promise<JobState | undefined> {
-    if (await this.#changePending("runNow", id)) return "delayed";
+  async runNow(id: string, ifDueAt?: number): Promise<JobState | undefined> {
+    if (ifDueAt === undefined && (await this.#changePending("runNow", id))) return "delayed";
     const run = (states: readonly JobState[]) =>
-      this.#withJob("runNow", id, states, (tables, { state, row }, now) => ({
-        state,
-        isNews: runJobNow(tables, { state, row }, now),
-      }));
-    let found = await run(ALL_STATES);
+      this.#withJob("runNow", id, states, (tables, { state, row }, now) =>
+        ifDueAt === undefined || Number(row.due_at) === ifDueAt
+          ? { state, isNews: runJobNow(tables, { state, row }, now) }
+          : { state: undefined, isNews: false },
+      );
+    let found = await run(ifDueAt === undefined ? ALL_STATES : ["delayed"]);
     // Another job with this id may be delayed. See `NewJob.unique`.
     if (found?.state === "held" || found?.state === "ready") found = (await run(["delayed"])) ?? found;
     if (found?.isNews) this.#announce();

@@ -29,6 +29,8 @@ const MAX_AT_ONCE = 50;
 const REQUESTS_PER_JOB = 3;
 /** A page ends after this many milliseconds of changes, before a proxy cuts its request. */
 const PAGE_MS = 5_000;
+/** A job that is due within this many milliseconds is left to itself. It could run before its change arrives. */
+const SOON_MS = 1_000;
 
 const SHARES_ID = "another job has the same id";
 const SLEEPS = "it also sleeps or waits, and that would end too";
@@ -68,7 +70,7 @@ export async function retryPage(
   );
   const rules = left.some(({ job }) => job.key !== undefined) ? await keyRulesOf(queue) : () => ({});
 
-  const endsAt = platform.now() + forMs;
+  const endsAt = platform.wallNow() + forMs;
   const refused: BulkRefusal[] = [];
   let changed = 0;
   for (let perJob = REQUESTS_PER_JOB; ; ) {
@@ -85,7 +87,7 @@ export async function retryPage(
     }
     const page = { changed, refused, ...(delayed.length === limit && { isIncomplete: true as const }) };
     if (left.length === 0) return page;
-    if (broker.requests + REQUESTS_PER_JOB > lastRequest || platform.now() >= endsAt)
+    if (broker.requests + REQUESTS_PER_JOB > lastRequest || platform.wallNow() >= endsAt)
       return { ...page, cursor: `${until}-${group.at(-1)?.place}` };
     perJob = (broker.requests - before) / group.length;
   }
@@ -112,7 +114,7 @@ async function retry(
   const { queue, platform } = target;
   const dueInMs = (listed.dueAt ?? 0) - platform.wallNow();
   const intervalMs = rate ? rate.perMs / rate.jobs : 0;
-  if (dueInMs <= 0) return false;
+  if (dueInMs <= SOON_MS) return false;
   // A broker delays a key's next job until its start, and `runNow` would end that delay too.
   if (dueInMs <= 2 * intervalMs) return TOO_SOON;
   const job = await queue.find?.(listed.id);
@@ -125,8 +127,11 @@ async function retry(
     ? [...journal.open].some(({ kind }) => kind === "sleep")
     : waitingFor(job)?.some(({ kind }) => kind !== "retry");
   if (sleeps) return SLEEPS;
-  const failedAt = (journal?.entries.at(-1) ?? saved.failure)?.at ?? 0;
   // Under strict order, a retry keeps its key's turn. So the broker may not check the rate again.
-  if (ordered && rate && failedAt + intervalMs > platform.wallNow()) return TOO_SOON;
-  return journal ? endDelays(target, shownId(job.id)) : (await queue.runNow?.(job.id)) === "delayed";
+  const { failure } = saved;
+  const last = journal?.entries.at(-1) ?? (failure?.attempt === job.attempts ? failure : undefined);
+  if (ordered && intervalMs > (last ? platform.wallNow() - last.at : SOON_MS)) return TOO_SOON;
+  if (journal === undefined) return (await queue.runNow?.(job.id, job.dueAt)) === "delayed";
+  // A run takes each name once. So of two calls at once, the second cannot end the sleep after the step.
+  return endDelays(target, shownId(job.id), `~retry~${saved.run}~${saved.version}`);
 }

@@ -130,13 +130,13 @@ export async function runJobNow(target: ControlTarget, id: string): Promise<Chan
   if (run?.status === "failed") return { was: await redrive(target, run.job), run: run.status };
   if (run === undefined || !hasBegun(run) || !WAITING.includes(run.status))
     return { was: await target.queue.runNow?.(storedId(id)), run: run?.status };
-  await endDelays(target, id);
+  await request(target, id, "now");
   return { was: run.job.state, run: run.status };
 }
 
-/** Asks a run to end its sleeps and backoffs. Returns false if it has ended. */
-export async function endDelays(target: ControlTarget, id: string): Promise<boolean> {
-  return (await request(target, id, "now")) === "delivered";
+/** Asks a run to end its sleeps and backoffs. Returns false if it has ended, or has an unread request of this name. */
+export async function endDelays({ queue }: ControlTarget, id: string, name: string): Promise<boolean> {
+  return (await send(queue, id, { id: name, action: "now" })) === "delivered";
 }
 
 async function redrive({ queue, platform }: ControlTarget, job: PeekedJob): Promise<JobState | undefined> {

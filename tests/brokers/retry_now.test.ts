@@ -1,6 +1,8 @@
 // needs: redis, postgres, nats
 /** `retryNow` runs exactly the retries of a queue, once each, on every broker. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
+import { MemoryBroker } from "../../adapters/memory.ts";
 import { createJobs, PermanentError, queue } from "../../runtimes/app/mod.ts";
 import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { createApp } from "../../src/http/mod.ts";
@@ -17,11 +19,39 @@ function fail() {
   throw new Error("Status 503");
 }
 
-describe.each(["sqlite", "redis", "postgres", "nats"])("%s", (name) => {
+async function stepThenSleep(job, note) {
+  await job.step("a", () => (note("a") === 1 ? fail() : null));
+  await job.sleep("nap", "1 day");
+  await job.step("b", () => note("b"));
+}
+
+/** Returns a broker whose changes of single jobs wait for `before`. */
+function withLateChanges(broker, before) {
+  const open = broker.queue.bind(broker);
+  broker.queue = (...given) => {
+    const inner = open(...given);
+    const late =
+      (name) =>
+      (...args) =>
+        before().then(() => inner[name](...args));
+    return wrapQueue(inner, () => ({ runNow: late("runNow"), signal: late("signal") }));
+  };
+  return broker;
+}
+
+const ALL = {
+  ...STORES,
+  memory() {
+    const broker = new MemoryBroker({ now: () => performance.now(), wallNow: () => Date.now() });
+    return { connect: () => broker.connect(), stop: () => broker.close() };
+  },
+};
+
+describe.each(Object.keys(ALL))("%s", (name) => {
   let store = null;
   let apps = 0;
   beforeAll(async () => {
-    store = await STORES[name]();
+    store = await ALL[name]();
   });
   afterAll(() => store.stop());
 
@@ -42,7 +72,7 @@ describe.each(["sqlite", "redis", "postgres", "nats"])("%s", (name) => {
   function routesOf({ jobs, work }) {
     const [real, broker] = [bunPlatform(), store.connect()];
     let reads = 0;
-    const platform = { ...real, now: () => real.now() + 5_000 * reads++ };
+    const platform = { ...real, wallNow: () => real.wallNow() + 5_000 * reads++ };
     const api = createApp({ broker, platform, definition: jobs.worker(), requireToken: false });
     const ask = (path, body) =>
       api.request(`/v1/queues/${work.name}/${path}`, {
@@ -148,15 +178,40 @@ describe.each(["sqlite", "redis", "postgres", "nats"])("%s", (name) => {
     expect(app.calls).toEqual(["first"]);
   });
 
+  test.each([
+    [
+      "revives no dead letter",
+      (work, note) => work.handle(() => fail(note("a")), { ...SLOW, maxAttempts: 2 }),
+    ],
+    ["ends no job.sleep", (work, note) => work.handle((job) => stepThenSleep(job, note), SLOW)],
+    ["ends no run.sleep", (work, note) => work.workflow((run) => stepThenSleep(run, note), SLOW)],
+  ])("a call that another one overtakes %s", async (title, handlerOf) => {
+    await using app = appWith(handlerOf);
+    const left = title.includes("dead") ? 0 : 1;
+    await app.jobs.enqueue(app.work, null);
+    await app.settle(1);
+    const overtake = () => app.jobs.retryNow(app.work).then(() => app.settle(left));
+    const slow = createJobs({ broker: () => withLateChanges(store.connect(), overtake), log() {} });
+    await slow.retryNow(app.work).finally(() => slow.close());
+    await app.settle(left);
+    expect(app.calls).toEqual(["a", "a"]);
+  });
+
   const HOURLY = { rate: { jobs: 1, per: "1h" } };
   test.each([
     ["the queue's rate", HOURLY],
     ["a key's rate", { perKey: HOURLY }],
     ["a key's rate under strict order", { perKey: { ...HOURLY, ordered: true } }],
+    ["that rate after job.retry", { perKey: { ...HOURLY, ordered: true } }],
     ["the rate of one key", undefined],
-  ])("keeps %s, however often it is called", async (_, limits) => {
+  ])("keeps %s, however often it is called", async (title, limits) => {
     const options = { backoff: () => 86_400_000, limits };
-    await using app = appWith((work, note) => work.handle(({ body }) => fail(note(body)), options));
+    await using app = appWith((work, note) =>
+      work.handle((job) => {
+        note(job.body);
+        return title.includes("job.retry") ? job.retry() : fail();
+      }, options),
+    );
     if (!limits) await app.jobs.limitKey(app.work, "ada", HOURLY);
     await app.jobs.enqueue(app.work, "a", { key: "ada" });
     await app.settle(1);

@@ -12,7 +12,7 @@ const DIGESTS: Readonly<Record<number, string>> = {
   6: "a0ce0502cf72a0a32e9710a3603e5e30be64e3aafd7f23b4e47ff6f344d90252",
   7: "c4823998602991c112c9144abe1c2ed7214a61f763e6cffc15bd9d46855aa915",
   8: "673939a338e4feb41016b32a26a0bc41848a2e397f887c5edbf72c3b0f0fad96",
-  9: "91881b321d855e7d4052e9f2f7bbe51356a1f7b8fd7663b558e9c027f03c1dd2",
+  9: "4c83e566306b39fcbc0ab83d179ae81658e1c28ad4d167a0af92f53d277ede08",
 };
 
 test("the SQL does not change without a new version", () => {

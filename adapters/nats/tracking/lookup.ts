@@ -29,7 +29,7 @@ const FEW_RECORDS = 8;
 /** An older result was not stored during this lookup. */
 const MAX_LOOKUP_MS = 60_000;
 
-type FoundNatsJob = { readonly state: JobState } & (
+export type FoundNatsJob = { readonly state: JobState } & (
   | { readonly kind: "tracked"; readonly entry: JobEntry }
   | { readonly kind: "plain"; readonly stored: StoredMessage; readonly entry: JobEntry | undefined }
   | { readonly kind: "pending"; readonly group: GroupRecord }

@@ -18,7 +18,7 @@ import { discardDead, makeReady } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { CombinedChanges } from "../state/combined.ts";
 import type { Groups } from "./groups.ts";
-import { type Lookup, OR_KEEP_IDS, USE_INDEX } from "./lookup.ts";
+import { type FoundNatsJob, type Lookup, OR_KEEP_IDS, USE_INDEX } from "./lookup.ts";
 import {
   cancelled,
   hasEnded,
@@ -56,22 +56,27 @@ export class NatsSingleJobs {
     states?: readonly JobState[],
     options?: FindOptions,
   ): Promise<PeekedJob | undefined> {
-    const { queue, lookup, records } = this.#deps;
     let before: number | undefined;
     for (;;) {
-      const found = await lookup.find(api, id, states, options);
-      if (found === undefined || found.kind === "done") return found?.job;
-      if (found.kind === "pending") return shownPending(found.group);
-      const stored =
-        found.kind === "plain"
-          ? found.stored
-          : await records.load(api, found.entry.value, found.entry.value.message);
-      if (stored !== undefined)
-        return withRecord({ ...peeked(queue, stored, found.state), id }, found.entry?.value);
+      const found = await this.#deps.lookup.find(api, id, states, options);
+      const job = found && (await this.#shown(api, id, found));
+      if (job !== undefined || found?.kind !== "tracked") return job;
       // The job has moved on since its record was read, or else its message was purged.
-      if (found.entry?.revision === before) return undefined;
-      before = found.entry?.revision;
+      if (found.entry.revision === before) return undefined;
+      before = found.entry.revision;
     }
+  }
+
+  /** Returns undefined if a tracked job's message is gone. */
+  async #shown(api: JetStreamApi, id: string, found: FoundNatsJob): Promise<PeekedJob | undefined> {
+    const { queue, records } = this.#deps;
+    if (found.kind === "done") return found.job;
+    if (found.kind === "pending") return shownPending(found.group);
+    const stored =
+      found.kind === "plain"
+        ? found.stored
+        : await records.load(api, found.entry.value, found.entry.value.message);
+    return stored && withRecord({ ...peeked(queue, stored, found.state), id }, found.entry?.value);
   }
 
   /** @throws {NotSupportedError} for a plain job that has not ended. Its worker would not notice. */
@@ -135,11 +140,13 @@ export class NatsSingleJobs {
     return true;
   }
 
-  async runNow(api: JetStreamApi, id: string): Promise<JobState | undefined> {
+  async runNow(api: JetStreamApi, id: string, ifDueAt?: number): Promise<JobState | undefined> {
     const { queue, lookup, records, groups } = this.#deps;
     let found = await lookup.find(api, id);
     if (found?.kind === "tracked" && found.state !== "delayed" && found.entry.value.unique)
       found = (await lookup.find(api, id, ["delayed"], { isFurther: true })) ?? found;
+    if (ifDueAt !== undefined && (found && (await this.#shown(api, id, found)))?.dueAt !== ifDueAt)
+      return undefined;
     if (found?.kind === "pending") await groups.send(api, messageForPending(found.group, "runNow"));
     // A job that is due counts as ready. Waking it would let it pass those that came due before it.
     const isParked = found?.state === "delayed" || found?.state === "dead";

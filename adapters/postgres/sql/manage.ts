@@ -302,8 +302,14 @@ declare
   _job eddy.jobs;
 begin
   reply := '"delayed"';
-  if eddy.change_pending(_queue, _args->>'id', false, _now) then return; end if;
+  if _args->>'due' is null then
+    if eddy.change_pending(_queue, _args->>'id', false, _now) then return; end if;
+  end if;
   _job := eddy.lock_job(_queue, _args->>'id', '{delayed,held,ready,dead,done}', _now);
+  if _args->>'due' is not null and (eddy.state_of(_job, _now), _job.due_at) is distinct from ('delayed', (_args->>'due')::bigint) then
+    reply := null;
+    return;
+  end if;
   reply := to_json(eddy.state_of(_job, _now));
   if eddy.state_of(_job, _now) in ('delayed', 'dead') then perform eddy.revive(_queue, array[_job.place], _now); end if;
 end $$;

@@ -69,7 +69,8 @@ end
  * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search, with `newest`
  * and `further` for the `FindOptions`; the number of the place to start at; how many jobs to skip there; `1`
  * to read long places that have no index; the name, the value and the reserve of a signal. A find may end
- * with the most bytes to return. For a larger job, its reply says to start again.
+ * with the most bytes to return. For a larger job, its reply says to start again. `runNow` may end with the
+ * due time that its job must have.
  *
  * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
  * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
@@ -135,6 +136,7 @@ end
 local function act(where, job, text, due)
   if deed == 'find' then return found(where, attach(text, job.line and #job.line + 2), due) end
   if deed == 'signal' then return found(where, signal(job, arg(), arg(), arg(), arg() == where)) end
+  if deed == 'runNow' and (tonumber(arg() or '') or due) ~= due then return {'ok', 0, 0} end
   if deed == 'cancel' then
     cancel_job(job)
     update_groups()
