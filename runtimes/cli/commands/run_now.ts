@@ -19,6 +19,7 @@ this ends its sleeps and backoffs.`,
     retrying: { kind: "switch", help: "instead of an ID: all jobs and steps that wait for a retry" },
   },
   check({ flags, rest }) {
+    if (!flags.retrying && rest.length === 0) throw new UsageError("Missing argument: ID, or --retrying");
     if (!flags.retrying) return ONE_ID.check({ rest });
     if (rest.length > 0) throw new UsageError("Use either --retrying or an ID, not both");
   },

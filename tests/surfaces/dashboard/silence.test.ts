@@ -75,6 +75,21 @@ function deployInPast(agoMs: number) {
   return { ...deploy(() => broker), broker, clock };
 }
 
+test("silence outranks older trouble, and a page that cannot be updated says so", async () => {
+  const app = deployInPast(120_000);
+  await app.jobs.schedules.set(every("a", "1s", checks, 1));
+  await app.work();
+  await app.jobs.pauseQueue(mails);
+  const page = await app.open();
+  await sees(page, "1 queue needs a look", "h1");
+  app.clock.agoMs -= 65_000;
+  await sees(page, "No jobs are starting", "h1");
+  await app.broker.close();
+  await sees(page, "The queues cannot be read", "h1");
+  await sees(page, "This page is out of date");
+  expect(await page.$(".silence")).toBeNull();
+});
+
 test("a minute after the last job, rates are zero and the page says what waits", async () => {
   // The job's minute is still the last whole one 65 s later.
   const app = deployInPast(120_000 + (Date.now() % 60_000) - 10_000);

@@ -112,7 +112,7 @@ export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
   // Listing queues is an optional permission, so its lack is only noted.
   if (searchError) gaps.unshift(`Jobs may wait in queues that this app does not declare. ${searchError}`);
   const awaitsCron = isFine && queues.some((one) => one.awaitsCron);
-  const isStill = !isStale && isStandstill(own, overdue);
+  const isStill = isStandstill(own, overdue);
   const hidden = isWhole
     ? 0
     : total([diagnosed, overdue, concerns, groups].map(({ length }) => Math.max(0, length - FIRST)));
@@ -120,10 +120,11 @@ export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
 
   let title = checks === undefined ? "Checking the queues…" : "Not everything could be checked";
   if (isFine) title = `${own.length === 1 ? "The queue is" : `All ${own.length} queues are`} fine`;
-  if (isStill) title = "No jobs are starting";
-  if (awaitsCron) title = "Waiting for the first cron";
   if (troubled > 0) title = `${counted(troubled, "queue")} need${troubled === 1 ? "s" : ""} a look`;
+  if (isStill && diagnosed.length === 0) title = "No jobs are starting";
+  if (awaitsCron) title = "Waiting for the first cron";
   if (storeError) title = "The broker refuses writes";
+  if (isStale) title = "The queues cannot be read";
   return (
     <section class="concerns">
       <h1 tabIndex={-1}>{title}</h1>
