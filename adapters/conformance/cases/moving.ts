@@ -1,4 +1,4 @@
-import type { BrokerQueue, Delivery, MovedBatch } from "../../../src/broker.ts";
+import type { BrokerQueue, Delivery, MovedBatch, PeekedJob } from "../../../src/broker.ts";
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import {
@@ -26,6 +26,11 @@ async function moveAll(from: BrokerQueue, to: BrokerQueue, limit = 100): Promise
   }
 }
 
+/** Lists jobs without `cannotCancel`, which says how a queue stores a job, and so does not move with it. */
+async function listed(queue: BrokerQueue, state: "ready" | "delayed", limit: number): Promise<PeekedJob[]> {
+  return (await queue.peek!(state, limit)).map(({ cannotCancel: _, ...job }) => job);
+}
+
 /** Moving jobs from one queue to another. */
 export const movingCases: readonly ConformanceCase[] = [
   {
@@ -39,9 +44,9 @@ export const movingCases: readonly ConformanceCase[] = [
       });
       await put(queue, { ...whole, body: new Uint8Array([0, 10, 255]) }, job("b", { priority: "low" }));
       await settle(queue, await take(queue, 1), RETRY);
-      const [before] = await queue.peek!("ready", 1);
+      const [before] = await listed(queue, "ready", 1);
       await moveAll(queue, target);
-      const [after, other] = await target.peek!("ready", 2);
+      const [after, other] = await listed(target, "ready", 2);
       same({ ...after, body: [...bytes(after!.body)] }, { ...before, body: [0, 10, 255] }, "the job");
       same([other?.id, other?.priority, other?.body], ["b", "low", "b"], "the other one");
       same((await take(target, 1))[0]?.attempt, 2, "its next attempt");
@@ -55,9 +60,9 @@ export const movingCases: readonly ConformanceCase[] = [
       const { queue: target } = await open();
       await put(queue, "dead", job("later", { delayMs: LONG_MS }));
       await settle(queue, await take(queue, 1), DEAD);
-      const delayed = await queue.peek!("delayed", 9);
+      const delayed = await listed(queue, "delayed", 9);
       await moveAll(queue, target);
-      same(await target.peek!("delayed", 9), delayed, "the delayed job");
+      same(await listed(target, "delayed", 9), delayed, "the delayed job");
       const [dead] = await target.peek!("dead", 9);
       same([dead?.id, dead?.error, dead?.attempts], ["dead", DEAD.error, 1], "the dead letter");
       same(await take(target), [], "a claim");

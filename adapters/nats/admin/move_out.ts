@@ -128,7 +128,11 @@ export class Moving {
   #ofStored(api: JetStreamApi, stream: string, messages: readonly StoredMessage[]): Promise<Open> {
     const leaving = messages.map((stored): Leaving => {
       const identity = identifyStored(this.#state.names, stored);
-      const { state: _, ...job } = peeked(
+      const {
+        state: _,
+        cannotCancel: __,
+        ...job
+      } = peeked(
         this.#state,
         stored,
         identity.location.isInLine || identity.location.isPaced ? "ready" : identity.location.state,
