@@ -77,9 +77,9 @@ export async function checkBacklogs(
 }
 
 /** Returns the lasting errors of the worker beside the app, for a broker that cannot be asked. */
-export function checkWorkerAlone({ definition, brokerErrorOf }: DiagnosedApp): Finding[] {
-  return (definition?.queues ?? []).flatMap(({ handler: { queue } }) => {
-    const error = brokerErrorOf?.(queue.name);
+export function checkWorkerAlone(app: DiagnosedApp): Finding[] {
+  return (app.definition?.queues ?? []).flatMap(({ handler: { queue } }) => {
+    const error = app.brokerErrorOf?.(queue.name);
     if (error === undefined) return [];
     const { message, fix } = brokerFailure(error);
     return failed(CHECK, `Queue ${queue.name}: ${message}`, fix);

@@ -40,7 +40,7 @@ export class QueueRegistry {
   #searching: Promise<QueueSearch> | undefined;
   /** Why the worker beside the app has ended. */
   workerError: string | undefined;
-  brokerErrorOf: DiagnosedApp["brokerErrorOf"];
+  brokerErrorOf: ((queue: string) => string | undefined) | undefined;
 
   /** @param searches is passed by a server that creates an app for each request. */
   constructor(

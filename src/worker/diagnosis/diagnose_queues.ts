@@ -35,9 +35,10 @@ export interface QueueCondition {
 
 /** Returns the condition of each queue. Pass all queues of the app, because one has the note for all. */
 export async function diagnoseQueues(
-  { broker, platform, definition, workerError, brokerErrorOf }: DiagnosedApp,
+  app: DiagnosedApp,
   readings: ReadonlyMap<string, QueueReading>,
 ): Promise<ReadonlyMap<string, QueueCondition>> {
+  const { broker, platform, definition, workerError, brokerErrorOf } = app;
   const refused = await refusedQueues(definition, broker, platform);
   const slots = new Map(definition?.queues.map((one) => [one.handler.queue.name, one.options.concurrency]));
   // Without a history, the broker's entries are those of an earlier deploy.

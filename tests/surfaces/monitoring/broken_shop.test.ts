@@ -322,5 +322,5 @@ test.concurrent.each(Object.keys(HOSTS))("a broken shop is heard: %s", async (na
   await deployTo(host.url, "no cron");
   await until("the store takes a job", () => signUp(0).then(Boolean, () => false));
   await deployTo(host.url, "later");
-  await shows("Start a worker, or check that the cron runs", false);
+  await shows(host.tick ? "Start a worker, or check that the cron runs" : "No worker takes jobs", false);
 });
