@@ -59,7 +59,8 @@ async function everything(queue: BrokerQueue): Promise<PeekedJob[]> {
   const lists = await Promise.all(
     (["ready", "delayed", "dead"] as const).map((state) => queue.peek!(state, 100)),
   );
-  return lists.flat();
+  // `cannotCancel` says how a queue stores a job, and so does not move with it.
+  return lists.flat().map(({ cannotCancel: _, ...one }) => one);
 }
 
 const sqlite = (file: string) => new SqliteBroker({ database: bunSqlite({ file }) });

@@ -136,7 +136,7 @@ export function RetryNow({ queue }: { readonly queue: string }): JSX.Element {
 
 function retryAll(queue: string): void {
   ask(() => ({
-    title: `Retry all retrying jobs of ${queue} now?`,
+    title: `Run all retrying jobs of ${queue} now?`,
     text: (
       <p>
         Each job and step that waits for a retry becomes ready, and uses its next attempt. So first make sure
