@@ -38,7 +38,7 @@ test("texts say broker and redrive", () => {
   expect(
     placesWith(/\b(an?|the|this|another|own|new|empty) stores?\b|\brequeue/i, /^adapters\/rabbitmq/),
   ).toEqual([]);
-  // "Retry now" ends the wait for a retry, and redrives nothing.
+  // "Retry now" is allowed: it runs waiting retries early, and is not a redrive.
   const retry = /^\s*Retry\b(?! now\s*$)/;
   expect(texts.filter(({ place, text }) => place.includes("dashboard") && retry.test(text))).toEqual([]);
 });

@@ -26,7 +26,7 @@ async function moveAll(from: BrokerQueue, to: BrokerQueue, limit = 100): Promise
   }
 }
 
-/** Lists jobs without `cannotCancel`, which says how a queue stores a job, and so does not move with it. */
+/** Lists jobs without `cannotCancel`, which depends on how a job is stored. A move can change it. */
 async function listed(queue: BrokerQueue, state: "ready" | "delayed", limit: number): Promise<PeekedJob[]> {
   return (await queue.peek!(state, limit)).map(({ cannotCancel: _, ...job }) => job);
 }

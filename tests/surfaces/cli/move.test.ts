@@ -59,7 +59,7 @@ async function everything(queue: BrokerQueue): Promise<PeekedJob[]> {
   const lists = await Promise.all(
     (["ready", "delayed", "dead"] as const).map((state) => queue.peek!(state, 100)),
   );
-  // `cannotCancel` says how a queue stores a job, and so does not move with it.
+  // `cannotCancel` depends on how a job is stored, so a move can change it.
   return lists.flat().map(({ cannotCancel: _, ...one }) => one);
 }
 
