@@ -19,6 +19,7 @@ test.each([
   "99d39dbd",
   "8ee1cb49",
   "32f92b50",
+  "db390414",
 ])("the SQLite adapter of %s", async (commit) => {
   await using folder = await scratch();
   await Bun.$`git -C ${ROOT} archive ${commit} src adapters | tar -xC ${folder.path}`;

@@ -35,6 +35,7 @@ const RELEASES = [
   "99d39dbd",
   "8ee1cb49",
   "32f92b50",
+  "db390414",
 ];
 
 describe.each(RELEASES)("%s", (commit) => {
