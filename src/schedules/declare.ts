@@ -159,7 +159,7 @@ function isAmbiguous(expression: string): boolean {
  */
 export async function toTemplate(
   target: EnqueueTarget,
-  { name, every, cron, timeZone, start, end, missed, overlap, queue, body, job }: Schedule,
+  { name, every, cron, timeZone, start, startsNow, end, missed, overlap, queue, body, job }: Schedule,
 ): Promise<ScheduleTemplate> {
   if (cron !== undefined && isAmbiguous(cron))
     ignoreRejection((target.log ?? target.platform.log)?.("warn", AMBIGUOUS, { schedule: name, cron }));
@@ -177,9 +177,10 @@ export async function toTemplate(
     priority,
     key,
     skipsOverlap,
-    start,
+    start: startsNow ? undefined : start,
+    startsNow,
     end,
   };
   const version = hashOf(JSON.stringify([fixed, withoutMark(headers)]), toBytes(example.body));
-  return { ...fixed, version, headers, body: example.body };
+  return { ...fixed, start, version, headers, body: example.body };
 }

@@ -15,6 +15,8 @@ export interface ScheduleTemplate
     Pick<StoredSchedule, "name" | "missed" | "version" | "priority" | "key">,
     Pick<NewJob, "body" | "headers"> {
   readonly skipsOverlap?: true | undefined;
+  /** True if `start` is when the app was loaded. It is then no part of `version`. */
+  readonly startsNow?: true | undefined;
 }
 
 /** Times are Unix milliseconds. */

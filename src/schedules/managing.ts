@@ -28,6 +28,8 @@ export interface ScheduleMethods
 
 export interface ManagingSchedules extends WorkerSchedules {
   manage(ports: Ports): ScheduleMethods;
+  /** Returns the schedules of an app that was loaded at this time, in Unix milliseconds. */
+  loadedAt(now: number): WorkerSchedules;
   /** Checks and stores a schedule that came as JSON. Its other fields are options. */
   setFrom(
     ports: Ports,
@@ -48,13 +50,28 @@ export type SchedulesOption = readonly Schedule[] | WorkerSchedules;
 /** @internal Each result of `cron` and `every` carries the function `schedules` under this key. */
 export const COMBINE: unique symbol = Symbol.for("eddy.schedules");
 
-/** Returns `schedules(...list)` for a list, and any other value as it is. */
-export function resolveSchedules(option: SchedulesOption | undefined): WorkerSchedules | undefined {
-  if (!Array.isArray(option)) return option as WorkerSchedules | undefined;
+/**
+ * Returns the schedules of an app that is being loaded, and an invalid option as it is.
+ *
+ * @param now Unix milliseconds.
+ */
+export function resolveSchedules(
+  option: SchedulesOption | undefined,
+  now: number,
+): WorkerSchedules | undefined {
+  const all = (Array.isArray(option) ? combine(option) : option) as ManagingSchedules | undefined;
+  return all?.loadedAt?.(now) ?? all;
+}
+
+/** Returns `schedules(...list)`. */
+function combine(
+  option: readonly { readonly [COMBINE]?: (...all: unknown[]) => WorkerSchedules }[],
+): WorkerSchedules {
   const wrong = option.findIndex((entry) => entry?.[COMBINE] === undefined);
   if (wrong >= 0)
     throw invalid(`schedules[${wrong}]`, option[wrong], "for createJobs", "expected cron(…) or every(…)");
-  if (option.length > 0) return option[0][COMBINE](...option);
+  const schedules = option[0]?.[COMBINE];
+  if (schedules !== undefined) return schedules(...option);
   // Without the code, stored schedules would neither run nor be removed.
   throw invalid(
     "schedules",

@@ -19,7 +19,10 @@ export interface ScheduleOptions
   readonly missed?: MissedRuns | undefined;
   /** `"skip"` leaves out a run while the last one's job waits, runs or is retried. Default `"allow"`. */
   readonly overlap?: "allow" | "skip" | undefined;
-  /** No job is due before this time. An interval counts from it. */
+  /**
+   * No job is due before this time. An interval counts from it. In `createJobs`, `new Date()` counts only once,
+   * so a later process keeps the interval.
+   */
   readonly start?: Date | undefined;
   /** No job is due after this time. The schedule is removed after its last job. */
   readonly end?: Date | undefined;
@@ -37,4 +40,6 @@ export interface Schedule extends Pattern, Pick<ScheduleOptions, "overlap"> {
   readonly body: unknown;
   readonly missed: MissedRuns;
   readonly job: Omit<ScheduleOptions, "missed" | "overlap" | "start" | "end">;
+  /** @internal True if `start` is when the app was loaded, so that it differs in each process. */
+  readonly startsNow?: true | undefined;
 }

@@ -18,10 +18,11 @@ const INTERRUPTION_MS = 3_600_000;
  */
 export function replace(
   old: ScheduleEntry | undefined,
-  template: ScheduleTemplate & Pick<ScheduleEntry, "isDeclared">,
+  given: ScheduleTemplate & Pick<ScheduleEntry, "isDeclared">,
   now: number,
   isReturning = false,
 ): ScheduleEntry {
+  const template = { ...given, start: startOf(given, old, now) };
   // `start: new Date()` has just passed, and is meant as the first time.
   const since = template.start !== undefined && template.start > now - LATE_MS ? template.start - 1 : now;
   if (old === undefined) return { ...template, at: timesOf(template).next(since) };
@@ -42,4 +43,14 @@ export function replace(
     };
   const from = Math.max(resumes ? changedAt : since, last ?? 0);
   return { ...kept, at: timesOf(template).next(from), changedAt: now };
+}
+
+/** If each process brings its own start, the first one stays. A process that comes late starts now. */
+function startOf(
+  { start, startsNow }: ScheduleTemplate,
+  old: ScheduleEntry | undefined,
+  now: number,
+): number | undefined {
+  if (start === undefined || !startsNow) return start;
+  return Math.min(old?.start ?? Infinity, start > now - LATE_MS ? start : Math.floor(now));
 }

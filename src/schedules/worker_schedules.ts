@@ -24,6 +24,9 @@ import { Keeper, RETRY_SCHEDULE_LATER } from "./keeper.ts";
 import { ScheduleManager } from "./manager.ts";
 import { COMBINE, type ManagingSchedules } from "./managing.ts";
 
+/** The longest time from an app's `new Date()` to its `createJobs`, in milliseconds. */
+const MAX_LOADING_MS = 10_000;
+
 /**
  * Enqueues a job at an interval. It is due at multiples of the interval, such as each full hour for `"1h"`.
  *
@@ -104,6 +107,8 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
   };
   return Object.freeze<ManagingSchedules>({
     manage: (ports) => new ScheduleManager(ports),
+    loadedAt: (now) =>
+      schedules(...all.map((one) => (startsAt(one, now) ? { ...one, startsNow: true as const } : one))),
     async setFrom(ports, queue, name, { cron: expression, every: interval = "", body, start, end, ...rest }) {
       const dateOf = (time?: number): Date | undefined => (time === undefined ? time : new Date(time));
       const options = { ...rest, start: dateOf(start), end: dateOf(end) };
@@ -129,6 +134,11 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
       return keeper;
     },
   });
+}
+
+/** True if the schedule's `start` looks like `new Date()`, in an app that was loaded at this time. */
+function startsAt({ start = -Infinity }: Schedule, loadedAt: number): boolean {
+  return start <= loadedAt && start > loadedAt - MAX_LOADING_MS;
 }
 
 async function encode(own: readonly Schedule[], context: ScheduleContext): Promise<Declared> {

@@ -237,7 +237,7 @@ export function resolveSettings(
     schedules: schedulesOption,
     ...rest
   } = given;
-  const schedules = resolveSchedules(schedulesOption);
+  const schedules = resolveSchedules(schedulesOption, Date.now());
   const workerOptions = { ...rest, ...(schedules !== undefined && { schedules }) };
   registerClasses(classes);
   const source =
