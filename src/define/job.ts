@@ -20,7 +20,7 @@ export interface RetryOptions {
    * @deprecated Use `delay`.
    */
   readonly delayMs?: number | undefined;
-  /** How long the job waits, such as `"5m"`. Default: its backoff. */
+  /** How long the job waits, such as `"5m"`. A negative number means now. Default: its backoff. */
   readonly delay?: Duration | undefined;
   /** Why the job is retried. Kept with the dead letter if this was the last attempt. */
   readonly reason?: string;

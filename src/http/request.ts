@@ -211,6 +211,10 @@ export const JOB_HEADERS = options({
 });
 const JOB_HEADERS_AS_SENT = v.pipe(
   v.record(v.string(), v.string()),
+  // A negative delay means now, as in every enqueue.
+  v.transform((headers) =>
+    /^-\d+$/.test(headers["eddy-delay-ms"] ?? "") ? { ...headers, "eddy-delay-ms": "0" } : headers,
+  ),
   v.transform((headers): unknown => withDecodedIds(headers)),
   withTextDurations(JOB_HEADERS, {
     "eddy-delay": "eddy-delay-ms",

@@ -22,6 +22,15 @@ export function durationMs(name: string, value: Duration, purpose: string, show?
   throw invalid(name, value, purpose, `expected ${expectedDuration(value)}`, show);
 }
 
+/** `dueAt - Date.now()` is negative once that time has passed. Like a past `Date`, such a delay means now. */
+export function withoutPastDelay<Options extends { readonly delay?: unknown; readonly delayMs?: unknown }>(
+  options: Options,
+): Options {
+  const name = options.delay === undefined ? "delayMs" : "delay";
+  const ms = options[name];
+  return Number.isFinite(ms) && (ms as number) < 0 ? { ...options, [name]: 0 } : options;
+}
+
 /** The option in milliseconds that each duration stands for: `{ delay: "delayMs" }`. It can be nested. */
 export interface DurationNames {
   readonly [name: string]: string | DurationNames;
@@ -50,6 +59,7 @@ export function inMilliseconds<Options>(
       const why = `expected milliseconds. For a duration, use ${path}${name}`;
       throw invalid(path + target, text, purpose, why, show);
     }
+    if (target === "delayMs") options = withoutPastDelay(options);
     if (!(name in options)) continue;
     const { [name]: value, ...others } = options;
     if (typeof target !== "string") {

@@ -5,7 +5,7 @@
  */
 import type { EnqueueOptions } from "../../../src/define/enqueue_options.ts";
 import type { Platform } from "../../../src/platform.ts";
-import { durationMs } from "../../../src/util/duration.ts";
+import { durationMs, withoutPastDelay } from "../../../src/util/duration.ts";
 import { type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
 import type { Host, NewWork, RouteHandler } from "../host.ts";
 import type { Settings } from "../options/options.ts";
@@ -48,7 +48,7 @@ export function waking({ waker }: Settings, host: () => Host, partition?: string
     if (own === undefined) return;
     const now = platform().wallNow();
     const inMs = jobs.reduce(
-      (least, job) => Math.min(least, delayOf(job ?? {}, now)),
+      (least, job) => Math.min(least, delayOf(withoutPastDelay(job ?? {}), now)),
       jobs.length > 0 ? Infinity : 0,
     );
     if (!work.isInTransaction) return await own.changed(platform(), partition, inMs, host().waitUntil);

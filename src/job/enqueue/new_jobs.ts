@@ -218,7 +218,7 @@ export function toNewJobs(
     assertTags(broker, queue, tags, purpose);
     assertUnique(broker, valid, isRun, purpose);
     if (maxDelayMs !== undefined) {
-      const why = whyNoMaxDelay(target, valid, maxDelayMs, dueAt);
+      const why = whyNoMaxDelay(target, valid, maxDelayMs);
       if (why !== undefined) throw invalid(...asGiven(given, "maxDelayMs"), purpose, why);
       headers[DEADLINE_HEADER] = String(Math.floor(platform.wallNow()) + maxDelayMs);
     }
@@ -265,11 +265,10 @@ function assertUnique(broker: TargetBroker, job: ValidJob, isRun: boolean, purpo
 
 function whyNoMaxDelay(
   { findsJobs }: EnqueueTarget,
-  { unique, delayMs = 0 }: ValidJob,
+  { unique, delayMs }: ValidJob,
   maxDelayMs: number,
-  dueAt: number | undefined,
 ): string | undefined {
-  if (unique !== "latest" || (dueAt ?? delayMs) === 0 || delayMs > maxDelayMs)
+  if (unique !== "latest" || delayMs === undefined || delayMs > maxDelayMs)
     return 'it needs unique: "latest", and a delay that is no longer';
   return findsJobs ? undefined : "only a producer can find the job that waits. Use its enqueue";
 }

@@ -284,7 +284,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const handler = sales.handle(async (job) => {
         record(job.body);
         if (job.body === "body") await job.enqueue(invoices, "");
-        if (job.body === "option") await job.enqueue(invoices, "x", { delayMs: -1 });
+        if (job.body === "option") await job.enqueue(invoices, "x", { delayMs: 1.5 });
         if (job.body === "size") await job.enqueue(invoices, "x".repeat(300_000));
         if (job.body === "step") await job.step("render", () => "x".repeat(300_000));
       });

@@ -408,7 +408,7 @@ describe("an invalid job", () => {
     ],
     ["id", "x".repeat(201), "Invalid id (201 characters)", "a text of 1 to 200"],
     ["id", 5, "Invalid id 5", "a text of 1 to 200"],
-    ["delayMs", -1, "Invalid delayMs -1", "whole milliseconds, 0 or more"],
+    ["delayMs", -Infinity, "Invalid delayMs -Infinity", "whole milliseconds, 0 or more"],
     ["delayMs", 1.5, "Invalid delayMs 1.5", "whole milliseconds"],
     ["delayMs", Number.NaN, "Invalid delayMs NaN", "whole milliseconds"],
     ["delayMs", "5", 'Invalid delayMs "5"', "whole milliseconds"],

@@ -60,6 +60,13 @@ describe.each([
   ["cold instances", { isCold: true, dedupes: true }],
   ["a host without waitUntil", { isCold: true, dedupes: true, hasWaitUntil: false }],
 ])("on %s", (_, options) => {
+  test("an enqueue with a negative delay asks for a drain now", async () => {
+    const { host, starts } = setUp(options);
+    await host.request((jobs) => jobs.enqueue(tasks, 0, { delay: -5_000 }));
+    await host.pass(5);
+    expect(starts).toHaveLength(1);
+  });
+
   test("an enqueue asks for its own time, and the app is quiet afterwards", async () => {
     const { host, starts } = setUp(options);
     const date = new Date(host.clock.wallNow() + 90_000);

@@ -231,7 +231,7 @@ describe("errors", () => {
       code: "invalid-body",
       message: "Job 1: The body does not fit the queue's schema at: to (Invalid type: expected string)",
     });
-    expect(await caught(client.enqueue(emails, { to: "ada" }, { delayMs: -1 }))).toMatchObject({
+    expect(await caught(client.enqueue(emails, { to: "ada" }, { delayMs: 1.5 }))).toMatchObject({
       code: "invalid-option",
       message: "Invalid jobs.0.delayMs: expected whole milliseconds, 0 or more",
     });

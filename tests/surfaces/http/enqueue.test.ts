@@ -110,7 +110,7 @@ describe("one job", () => {
   test("with invalid options is rejected, and the error names the header", async () => {
     const faulty = {
       "Eddy-Id": "a\tb",
-      "Eddy-Delay-Ms": "-1",
+      "Eddy-Delay-Ms": "1.5",
       "Eddy-Priority": "urgent",
       "Eddy-Key": "a\tb",
       "Eddy-Unique": "always",
