@@ -39,8 +39,12 @@ export interface HttpApiOptions<Env> extends InvocationOptions<Env> {
 const ONE_QUEUE = /^\/v1\/queues\/([^/]+)\/(?:jobs|batch|jobs\/[^/]+\/(?:signals|messages)\/[^/]+)$/;
 
 interface AppHooks {
-  /** Called after a request that may have changed something, with its queue if no other can have new work. */
-  changed?(queue?: string): void;
+  /**
+   * Called after a request that may have changed something, with its queue if no other can have new work.
+   *
+   * @param isReady true if the request has added exactly one job, without a delay.
+   */
+  changed?(queue?: string, isReady?: boolean): void;
   /** Adds the app's checks to the doctor's. */
   inspect?(request: Request, broker: Broker, platform: Platform): Promise<readonly Finding[]>;
 }
@@ -77,9 +81,10 @@ export function httpApi<Env>(
         log,
         ...(options.dashboard === undefined ? {} : { dashboard: options.dashboard }),
       };
-      const response = await createInvocationApp(appOptions, searches).fetch(request);
+      let isReady = false;
+      const response = await createInvocationApp(appOptions, searches, () => (isReady = true)).fetch(request);
       if (mayHaveChanged(request, response))
-        changed?.(ONE_QUEUE.exec(getPath(request))?.[1]?.replace(/%3a/gi, ":"));
+        changed?.(ONE_QUEUE.exec(getPath(request))?.[1]?.replace(/%3a/gi, ":"), isReady);
       if (mayHaveBroughtWork(request, response)) platform.keepAlive(invocations.pokeConsumer(env));
       return response;
     };

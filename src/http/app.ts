@@ -151,6 +151,7 @@ export function createApp(options: AppOptions): Hono {
 export function createInvocationApp(
   options: Omit<AppOptions, "worker" | "requireToken">,
   searches: SearchCache,
+  onReadyJob: () => void,
 ): Hono {
   const checked = validate(APP, { ...options, requireToken: true }, "for the HTTP app");
   const { broker, platform } = checked;
@@ -160,6 +161,7 @@ export function createInvocationApp(
     registry,
     health: () => brokerHealth(registry),
     reportHistory: (stored, minutes) => storedReport(stored, minutes, platform.wallNow()),
+    onReadyJob,
   });
 }
 
@@ -169,6 +171,8 @@ interface Parts extends ProcessParts {
   readonly registry: QueueRegistry;
   readonly health: () => Promise<HealthStatus>;
   readonly reportHistory: ReportHistory;
+  /** Called if a request has added exactly one job, without a delay. */
+  readonly onReadyJob?: () => void;
 }
 
 /** The parts that only a process can use. All but the first two are for the worker beside the app. */
@@ -188,6 +192,7 @@ function assemble(
     registry,
     health,
     reportHistory: reportMinutes,
+    onReadyJob,
     noteChanges,
     drains,
     history,
@@ -228,8 +233,9 @@ function assemble(
   });
   refuseOtherMethods(app, "/v1/access", READ_METHODS);
   if (noteChanges !== undefined) app.use("/v1/queues/:queue/*", noteChanges);
-  app.route("/v1", enqueueRoutes({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
-  app.route("/v1", batchRoute({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
+  const enqueuing = { registry, producer, maxBodyBytes, maxRequestBytes, maxLines, onReadyJob };
+  app.route("/v1", enqueueRoutes(enqueuing));
+  app.route("/v1", batchRoute(enqueuing));
   app.route("/v1", jobRoutes({ registry, producer }));
   app.route("/v1", runRoutes(registry));
   app.route("/v1", signalRoutes({ registry, producer, maxBodyBytes }));

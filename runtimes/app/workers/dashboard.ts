@@ -50,7 +50,7 @@ export function routeWithFiles(jobs: BaseJobs, files: Hono, options: DashboardOp
         readToken: () => readToken,
       },
       {
-        changed: (queue) => host.poke?.({ queue }),
+        changed: (queue, isReady) => host.poke?.({ queue, isReady }),
         inspect: (...args) => checkDrains(host.settings, ...args),
       },
     );

@@ -53,6 +53,7 @@ export function batchRoute({
   maxBodyBytes,
   maxRequestBytes,
   maxLines,
+  onReadyJob,
 }: EnqueueRouteOptions): Hono {
   const routes = new Hono();
   routes.post("/queues/:queue/batch", async (c) => {
@@ -75,7 +76,10 @@ export function batchRoute({
       if (large >= 0) {
         throw new Refusal(413, "too-large", `The body of job ${large} is larger than ${maxBodyBytes} bytes`);
       }
-      return c.json({ jobs: await producer.enqueueRaw(queue, raw, requestId) });
+      const enqueued = await producer.enqueueRaw(queue, raw, requestId);
+      // The client sends a single job here too.
+      if (jobs.length === 1 && !enqueued[0]?.duplicate && !jobs[0]?.delayMs) onReadyJob?.();
+      return c.json({ jobs: enqueued });
     } catch (error) {
       if (error instanceof InvalidBodyError) {
         throw new Refusal(422, error.code, `Job ${error.index}: ${error.reason}`, { index: error.index });

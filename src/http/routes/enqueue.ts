@@ -35,6 +35,8 @@ export interface EnqueueRouteOptions {
   readonly maxRequestBytes: number;
   /** The most lines of one NDJSON request. */
   readonly maxLines: number;
+  /** Called if a request has added exactly one job, without a delay. */
+  readonly onReadyJob?: (() => void) | undefined;
 }
 
 /** Returns the routes that enqueue jobs. */
@@ -60,12 +62,13 @@ function isNdjson(c: Context): boolean {
 async function enqueueOne(
   c: Context,
   queue: QueueDefinition,
-  { producer, maxBodyBytes }: EnqueueRouteOptions,
+  { producer, maxBodyBytes, onReadyJob }: EnqueueRouteOptions,
 ): Promise<Response> {
   const job = jobOptionsOf(c.req.raw.headers);
   const limits = await producer.limits(queue);
   const body = await readLimited(c.req.raw, Math.min(maxBodyBytes, limits.maxBodyBytes));
   const [enqueued] = await producer.enqueueRaw(queue, [{ body, ...job }]);
+  if (!enqueued!.duplicate && !job.delayMs) onReadyJob?.();
   return c.json(enqueued!, enqueued!.duplicate ? 200 : 201);
 }
 

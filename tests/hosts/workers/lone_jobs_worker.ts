@@ -1,4 +1,4 @@
-/** An app with four queues, which records its broker's surveys. `POST /call` calls its `jobs`. */
+/** An app with four queues, which records its broker's surveys. `POST /call` calls its `jobs`, and the rest is its API. */
 import { env } from "cloudflare:workers";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
@@ -26,8 +26,11 @@ const jobs = createJobs({ queues: [..."abcd"].map((name) => queue(name).handle(r
 
 export class EddyQueue extends jobs.QueueObject {}
 
+const dashboard = jobs.dashboard();
+
 export default {
   async fetch(request) {
+    if (new URL(request.url).pathname !== "/call") return await dashboard(request);
     const [method, to, ...args] = await request.json();
     if (method === "surveysAtRest") return Response.json(connections === 0 ? surveys.splice(0) : []);
     return Response.json(await jobs[method](queue(to), ...args));
