@@ -56,6 +56,11 @@ export interface HandlerOptions {
    */
   readonly limits?: QueueRules;
   /**
+   * True if some jobs are meant to have no `key`, although `limits.perKey` ignores them. Otherwise the first
+   * such job logs a warning. Default false.
+   */
+  readonly keyOptional?: boolean;
+  /**
    * The number of jobs that one claim asks for. With `"auto"` it is about 250 ms of work for each free slot,
    * but at most 16 jobs. `{ auto: 1000 }` allows more, for tiny jobs over a slow connection. A claim always
    * asks for as many jobs as there are free slots.
@@ -215,6 +220,7 @@ const KEEP_DONE = options({
 const HANDLER = options({
   concurrency: v.optional(JOBS, 1),
   limits: v.optional(LIMITS, {}),
+  keyOptional: v.optional(flag),
   prefetch: v.optional(PREFETCH),
   maxAttempts: v.optional(ATTEMPTS, 5),
   backoff: v.optional(BACKOFF_OR_FUNCTION, {}),
@@ -259,6 +265,8 @@ export interface ResolvedOptions {
   readonly keepDone: Required<KeepDoneOptions> | undefined;
   readonly keepDead?: { readonly forMs?: number | undefined; readonly most?: number | undefined };
   readonly onFailure?: QueueRef | undefined;
+  /** @internal True if the queue has limits for keys, and no job is meant to escape them. */
+  readonly expectsKeys?: boolean;
   /** The next three are set by the options `context` and `headers` of `createJobs`. */
   readonly createContext?: CreateContext | undefined;
   readonly inheritsHeaders?: boolean | undefined;
@@ -325,6 +333,7 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     keepDone: given.keepDone,
     ...(given.keepDead && { keepDead: given.keepDead }),
     ...(given.onFailure && { onFailure: given.onFailure }),
+    ...(!given.keyOptional && Object.values(rules.perKey ?? {}).some(Boolean) && { expectsKeys: true }),
     claimAhead: given.claimAhead && !startsAtOnce && !isLimited,
     renew,
     batchSize,

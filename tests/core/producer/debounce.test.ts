@@ -1,7 +1,9 @@
-/** The recipe for debouncing in docs/reference/limits.md: a retry must not save old text over new text. */
+/** The recipe for debouncing in docs/reference/limits.md: neither a retry nor a redrive saves old text over new text. */
 import { expect, test } from "bun:test";
 import { MemoryBroker } from "../../../adapters/memory.ts";
+import { createJobs } from "../../../runtimes/app/mod.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
+import { testJobs } from "../../../runtimes/testing.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts";
 
 const saves = queue<string>("saves");
@@ -35,4 +37,40 @@ test("a debounced job that fails while a newer one waits does not run after it",
   await platform.pass(60_000);
   expect(saved.at(-1)).toBe("Hello world");
   await platform.run(running.stop());
+});
+
+test.each([
+  ["only an id", "Hello"],
+  ["its text", "H"],
+])("after the redrive of an older job that carries %s, the index has %j", async (carries, expected) => {
+  const drafts = new Map<string, string>();
+  const indexed: string[] = [];
+  let isDown = true;
+  const index = queue<string>("index").handle(
+    ({ body }) => {
+      if (isDown) throw new Error("The index is down");
+      indexed.push(drafts.get(body) ?? body);
+    },
+    { limits: { perKey: { ordered: true } } },
+  );
+  const jobs = createJobs({ queues: [index], log() {} });
+  await using app = testJobs(jobs);
+  async function edit(text: string) {
+    drafts.set(id, text);
+    await jobs.enqueue(index, carries === "its text" ? text : id, {
+      id,
+      key: id,
+      unique: "latest",
+      delay: "2s",
+    });
+  }
+
+  await edit("H");
+  await app.run();
+  isDown = false;
+  for (const text of ["Hel", "Hello"]) await edit(text);
+  await app.run();
+  await jobs.redrive(index);
+  await app.run();
+  expect(indexed).toEqual(["Hello", expected]);
 });
