@@ -31,6 +31,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   surfaces: ["surfaces"],
   workers: ["hosts/workers"],
   hosts: ["hosts"],
+  races: ["explore/races"],
   chaos: ["explore", "package/bench"],
   upgrades: ["upgrades"],
   newest: ["package/installs/newest.test.ts"],

@@ -1,0 +1,279 @@
+/**
+ * Reads a history by the promises of the calls.
+ *
+ * An answer does not say which job its call took. So the judge tries every **explanation**, which names for each
+ * job the call that removed it, if any. A history is right if one explanation keeps all the rules.
+ *
+ * @module
+ */
+import { HOUR_MS } from "./plan.ts";
+import type { Attempt, Call, History } from "./play.ts";
+
+interface Job {
+  readonly n: number;
+  readonly enqueue: Call;
+  readonly attempts: readonly Attempt[];
+  /** Its state in the end, if it was still listed. */
+  readonly left: string | undefined;
+}
+
+/** The call that removed a job, if any. */
+type Remover = Call | undefined;
+type Explanation = ReadonlyMap<Job, Remover>;
+
+const UNFINISHED = ["held", "ready", "delayed"];
+
+const isGone = (remover: Remover, by: number) => remover?.end < by;
+const mayBeGone = (remover: Remover, by: number) => remover?.begin < by;
+const isAccepted = ({ enqueue }: Job) => enqueue.answer === "accepted";
+const isOlder = (job: Job, than: Job) => job.enqueue.end < than.enqueue.begin;
+const startsAfter = (job: Job, tick: number) => job.attempts.some(({ begin }) => begin > tick);
+const endedAs = (job: Job, outcomes: readonly string[], by = Infinity) =>
+  job.attempts.some(({ outcome, end }) => outcomes.includes(outcome) && end < by);
+
+/** Returns the first promise that each id's calls break. */
+export function judge(history: History, isNats = false): string[] {
+  return ["a", "b"].flatMap((id) => {
+    const broken = judgeId(history, id, isNats);
+    return broken === undefined ? [] : `${id}: ${broken}`;
+  });
+}
+
+function judgeId({ kind, attempts, left, ...history }: History, id: string, isNats: boolean) {
+  const calls = history.calls.filter((call) => call.id === id);
+  const of = (...verbs: string[]) => calls.filter(({ verb }) => verbs.includes(verb));
+  const all: Job[] = of("enqueue").map((enqueue) => {
+    const { n } = enqueue.job;
+    const own = attempts.filter((one) => one.n === n);
+    return { n, enqueue, attempts: own, left: left.find((one) => one.n === n)?.state };
+  });
+  const lookups = of("find", "get").filter(({ error }) => !error);
+  const isRun = kind === "runs";
+  const isLatest = kind === "latest" || kind === "unordered";
+  const isDebounced = isLatest || kind === "untilStarted";
+  // Not promised on NATS: an "untilStarted" duplicate never runs. It is stored for a moment.
+  const jobs = all.filter(
+    ({ enqueue }) => enqueue.answer !== "duplicate" || (isNats && kind === "untilStarted"),
+  );
+  const redrives = of("runNow", "redrive", "redriveKey").filter(
+    ({ answer, error }) => error || answer === "dead" || (answer?.changed ?? answer) > 0,
+  );
+  const isRedriven = (by: number) => redrives.some(({ begin }) => begin < by);
+
+  /** True if the call says that it removed a job. A cancel only asks a run to end. */
+  const reports = ({ verb, answer }: Call) =>
+    verb === "delete"
+      ? answer === true
+      : verb === "cancel" && !isRun && [...UNFINISHED, "dead"].includes(answer);
+  /** A newer job replaces one that is done. */
+  const mayBeReplaced = (job: Job, by: number) =>
+    (isRun || endedAs(job, ["done"], by)) &&
+    jobs.some((next) => next !== job && !isOlder(next, job) && next.enqueue.begin < by);
+  const isReplaced = (job: Job, by: number) =>
+    !isDebounced &&
+    !isRedriven(by) &&
+    !endedAs(job, ["dead"]) &&
+    jobs.some((next) => isAccepted(next) && isOlder(job, next) && next.enqueue.end < by);
+
+  function mayRemove(call: Call, job: Job): boolean {
+    const { verb, answer, error, end } = call;
+    if (call === job.enqueue || job.enqueue.begin > end || job.left) return false;
+    const waits =
+      !startsAfter(job, end) && !endedAs(job, ["done"]) && (isRedriven(end) || !endedAs(job, ["dead"]));
+    if (verb === "enqueue") return isLatest && waits;
+    if (verb === "deleteKey") return endedAs(job, ["dead"], end) && !startsAfter(job, end);
+    if (verb === "cancelKey" || error) return verb === "delete" || verb.startsWith("cancel");
+    if (!reports(call)) return false;
+    if (verb === "delete") return !isReplaced(job, call.begin);
+    if (answer === "dead") return endedAs(job, ["dead"], end) && !startsAfter(job, end);
+    return answer === "held" || waits;
+  }
+
+  const takenBy = (why: Explanation, call: Call) => jobs.filter((job) => why.get(job) === call);
+  const mustSee = (call: Call, job: Job) => isAccepted(job) && job.enqueue.end < call.begin;
+  const isStored = (call: Call, job: Job, remover: Remover) =>
+    mustSee(call, job) && !mayBeGone(remover, call.end) && !mayBeReplaced(job, call.end);
+  const isComplete = ({ answer, error }: Call) => !error && !answer?.isIncomplete && !answer?.refused?.length;
+  const mayCancelRun = (job: Job) =>
+    isRun &&
+    of("cancel", "cancelKey").some(
+      ({ verb, answer, error, end }) =>
+        end > job.enqueue.begin && (error || verb === "cancelKey" || UNFINISHED.includes(answer)),
+    );
+  const wasSeenDead = (job: Job, by: number) =>
+    lookups.some(({ answer, end }) => answer?.n === job.n && answer.state === "dead" && end < by);
+
+  /** True if the call has taken no job that needed it to free the id. */
+  function sparesSuccessors(why: Explanation, call: Call): boolean {
+    const taken = takenBy(why, call);
+    // A delete also takes the id's result.
+    if (call.verb === "delete") return taken.filter((job) => !isRun && !endedAs(job, ["done"])).length <= 1;
+    if (isLatest || isRedriven(call.end)) return true;
+    if (!isDebounced) return taken.length <= 1;
+    const waiting = call.answer === "held" ? [] : taken.filter((job) => isAccepted(job) && !job.attempts[0]);
+    // NATS stores the jobs of overlapping enqueues before it decides, so those can wait together.
+    return isNats ? !waiting.some((job) => waiting.some((next) => isOlder(job, next))) : waiting.length <= 1;
+  }
+
+  // Not promised on NATS: only one of two simultaneous calls reports that it deleted a finished job.
+  const sharesFinished = (why: Explanation, call: Call) =>
+    isNats &&
+    jobs.some(
+      (job) =>
+        (isRun || endedAs(job, ["done", "dead"], call.end)) &&
+        mayBeGone(why.get(job), call.end) &&
+        !isGone(why.get(job), call.begin),
+    );
+
+  const facts: Record<string, boolean> = {
+    "A call fails only if it loses a reply": calls.every(
+      ({ error, caller }) => !error || history.calls.some((one) => one.losesReply && one.caller === caller),
+    ),
+    "21: a due job starts": all.every(({ left }) => !left?.startsWith("stalled")),
+    "21: a duplicate adds no job": all.every((job) => jobs.includes(job) || !(job.attempts[0] || job.left)),
+    "21: a job stays delayed only if it should": jobs.every(
+      ({ left, enqueue }) =>
+        left !== "delayed" ||
+        enqueue.job.delayMs === HOUR_MS ||
+        enqueue.job.ending === "sleeps" ||
+        // Not promised: a job that is enqueued during a cancel by key starts promptly.
+        of("cancelKey").some(
+          ({ error, begin, end }) => error || (enqueue.begin < end && enqueue.end > begin),
+        ),
+    ),
+    "23: a lookup shows only a stored job": lookups.every(
+      ({ answer, end }) => !answer || jobs.some(({ n, enqueue }) => n === answer.n && enqueue.begin < end),
+    ),
+    '25: "latest" keeps no job out': !isLatest || jobs.length === all.length,
+    "25: the last body runs last":
+      kind !== "latest" ||
+      jobs.every((job) =>
+        jobs.every(
+          (next) =>
+            !isOlder(job, next) ||
+            !job.attempts.some(({ begin }) => begin > next.attempts[0]?.begin && !isRedriven(begin)),
+        ),
+      ),
+  };
+
+  const rulesOfOne: Record<string, (job: Job, remover: Remover) => unknown> = {
+    "21: an accepted job runs, unless a call removes it": (job, remover) =>
+      remover ||
+      !isAccepted(job) ||
+      job.left ||
+      endedAs(job, ["done"]) ||
+      (endedAs(job, ["sleeps"]) && of("runNow")[0]) ||
+      mayCancelRun(job),
+    "23: a lookup shows no job that is gone": (job, remover) =>
+      lookups.every(({ answer, begin }) => answer?.n !== job.n || !isGone(remover, begin)),
+    "22: a call finds a job that is stored": (job, remover) =>
+      of("find", "get", "cancel", "delete", "runNow").every(
+        (call) => call.error || call.answer || !isStored(call, job, remover),
+      ),
+    "24: a cancel ends every unfinished job": (job, remover) =>
+      of("cancel", "cancelKey")
+        .filter((call) => isComplete(call) && mustSee(call, job))
+        .every(({ end }) =>
+          isRun
+            ? job.left !== "delayed" || isRedriven(Infinity)
+            : mayBeGone(remover, end) || endedAs(job, ["done", "dead"], end),
+        ),
+    "24: a lookup shows the newest job": (job, remover) =>
+      lookups.every((call) => {
+        const shown = jobs.find(({ n }) => n === call.answer?.n);
+        const mayShowEither = kind === "unordered" || isRedriven(call.end);
+        return !shown || mayShowEither || !isOlder(shown, job) || !isStored(call, job, remover);
+      }),
+    "26: a call by key changes each dead letter": (job, remover) =>
+      of("deleteKey", "redriveKey")
+        .filter((call) => isComplete(call) && wasSeenDead(job, call.begin))
+        .every(({ end }) => mayBeGone(remover, end) || (isRedriven(end) && job.left !== "dead")),
+  };
+
+  const rulesOfAll: Record<string, (why: Explanation) => boolean> = {
+    "21: a call spares the job for which it has freed the id": (why) =>
+      of("cancel", "delete").every((call) => sparesSuccessors(why, call)),
+    "23: a call that reports a job has taken one": (why) =>
+      calls.filter(reports).every((call) => takenBy(why, call)[0] || sharesFinished(why, call)),
+    "23: a job that is gone holds no id": (why) =>
+      all.every(
+        ({ n, enqueue: { answer, begin, end } }) =>
+          answer !== "duplicate" ||
+          jobs.some(
+            (job) =>
+              job.n !== n &&
+              job.enqueue.begin < end &&
+              !isGone(why.get(job), begin) &&
+              !isReplaced(job, begin),
+          ),
+      ),
+  };
+
+  const fact = Object.keys(facts).find((name) => !facts[name]);
+  if (fact !== undefined) return fact;
+
+  const removers = new Map(
+    jobs.map((job) => [job, [undefined, ...calls.filter((call) => mayRemove(call, job))]]),
+  );
+  for (const [name, holds] of Object.entries(rulesOfOne)) {
+    for (const [job, some] of removers)
+      removers.set(
+        job,
+        some.filter((remover) => holds(job, remover)),
+      );
+    if (!allHaveAnEnd(removers)) return name;
+  }
+  // The explanation that keeps the most rules says which one is broken.
+  const checks = Object.values(rulesOfAll);
+  let kept = 0;
+  for (const why of explanations([...removers])) {
+    const broken = checks.findIndex((holds) => !holds(why));
+    if (broken < 0) return undefined;
+    kept = Math.max(kept, broken);
+  }
+  return Object.keys(rulesOfAll)[kept];
+}
+
+/** False if a job has no explanation, or if jobs could only have replaced each other in a circle. */
+function allHaveAnEnd(removers: ReadonlyMap<Job, readonly Remover[]>): boolean {
+  let open = [...removers.keys()];
+  for (const _ of removers) {
+    const enqueues = open.map(({ enqueue }) => enqueue);
+    open = open.filter((job) => removers.get(job).every((remover) => enqueues.includes(remover)));
+  }
+  return open.length === 0;
+}
+
+function* explanations(
+  [first, ...others]: readonly [Job, readonly Remover[]][],
+  why = new Map<Job, Remover>(),
+): Generator<Explanation> {
+  if (first === undefined) return yield why;
+  const [job, removers] = first;
+  // The remaining rules do not ask which enqueue has replaced a job.
+  const replacing = removers.find((remover) => remover?.job);
+  for (const remover of removers)
+    if (!remover?.job || remover === replacing) yield* explanations(others, why.set(job, remover));
+}
+
+/** Returns a history as lines, in the order of its events. */
+export function describeHistory({ kind, calls, attempts, left }: History): string {
+  const lines = [
+    ...calls.map(({ begin, end, caller, verb, id, job, answer, error, losesReply }) => {
+      const call = [
+        `caller ${caller}:`,
+        verb,
+        id,
+        job && JSON.stringify(job),
+        losesReply && "(loses a reply)",
+      ];
+      return { begin, end, text: `${call.filter(Boolean).join(" ")} -> ${error ?? JSON.stringify(answer)}` };
+    }),
+    ...attempts.map(({ begin, end, n, outcome }) => ({ begin, end, text: `job ${n} runs -> ${outcome}` })),
+  ].sort((a, b) => a.begin - b.begin);
+  const ticks = lines.flatMap(({ begin, end }) => [begin, end]).sort((a, b) => a - b);
+  const events = lines.map(
+    ({ begin, end, text }) => `  ${ticks.indexOf(begin)}-${ticks.indexOf(end)} ${text}`,
+  );
+  return [`  kind: ${kind}`, ...events, `  left: ${JSON.stringify(left)}`].join("\n");
+}

@@ -1,0 +1,136 @@
+/**
+ * Turns a seed into the calls of three callers on two ids. It fixes the calls, but not their timing.
+ *
+ * @module
+ */
+import { Dice } from "../simulation/dice.ts";
+
+/**
+ * Each kind has its own queue.
+ *
+ * - `plain`: the id stays taken after the job's end. In `reused`, it is free at once.
+ * - `ordered`: like `reused`, with strict order.
+ * - `latest`, `untilStarted`: debounced jobs with strict order. `unordered` is `latest` without it.
+ */
+export const KINDS = ["plain", "reused", "ordered", "latest", "untilStarted", "unordered", "runs"] as const;
+export type Kind = (typeof KINDS)[number];
+
+export interface PlannedJob {
+  /** Tells it from the other jobs of its history. */
+  readonly n: number;
+  readonly delayMs: number;
+  readonly workMs: number;
+  /** How its first attempt ends. A run that `sleeps` does so for an hour. */
+  readonly ending: "done" | "retry" | "dead" | "sleeps";
+}
+
+export interface PlannedCall {
+  /** `get` is a lookup through the HTTP API. The verbs that end in `Key` name the id's key. */
+  readonly verb:
+    | "enqueue"
+    | "find"
+    | "get"
+    | "cancel"
+    | "delete"
+    | "runNow"
+    | "redrive"
+    | "cancelKey"
+    | "deleteKey"
+    | "redriveKey";
+  readonly id: string;
+  readonly afterMs: number;
+  readonly job?: PlannedJob;
+  readonly losesReply?: boolean;
+}
+
+/** The distance and the clock of one app. */
+export interface Place {
+  readonly oneWayMs: number;
+  readonly jitterMs: number;
+  readonly skewMs: number;
+}
+
+export interface Plan {
+  readonly seed: number;
+  readonly kind: Kind;
+  /** Each id then has a key of its own, because a call by key need not spare another key's job with that id. */
+  readonly hasKeys: boolean;
+  readonly callers: readonly (readonly PlannedCall[])[];
+  /** Those of the callers, of which the first also runs a worker, and that of a second worker. */
+  readonly places: readonly Place[];
+}
+
+export const HOUR_MS = 3_600_000;
+
+export function planOf(seed: number): Plan {
+  const dice = new Dice(seed, "races");
+  const kind = dice.pick([...KINDS, "latest", "reused"] as const);
+  const isDebounced = ["latest", "untilStarted", "unordered"].includes(kind);
+  const hasKeys = ["ordered", "latest", "untilStarted"].includes(kind) || dice.chance(0.3);
+  // A redrive suspends several promises, so most histories have none.
+  const revives = dice.chance(0.25) ? 2 : 0;
+  const removes = isDebounced && dice.chance(0.5) ? 0 : 3;
+  const byKey = hasKeys && dice.chance(0.3) ? 1 : 0;
+  const losses = dice.chance(0.15) ? 0.15 : 0;
+
+  let jobs = 0;
+  const job = (): PlannedJob => ({
+    n: ++jobs,
+    delayMs: dice.weighted([
+      [4, 0],
+      [2, dice.whole(5, 80)],
+      [isDebounced ? 1 : 3, HOUR_MS],
+    ]),
+    workMs: dice.whole(0, isDebounced ? 80 : 40),
+    ending: dice.weighted([
+      [4, "done"],
+      [isDebounced ? 4 : 1, "retry"],
+      [1 + revives, "dead"],
+      [kind === "runs" ? 5 : 0, "sleeps"],
+    ]),
+  });
+  const verb = () =>
+    dice.weighted<PlannedCall["verb"]>([
+      [7, "enqueue"],
+      [2, "find"],
+      [1, "get"],
+      [removes, "cancel"],
+      [(removes * (kind === "runs" ? 3 : 2)) / 3, "delete"],
+      [revives / 2, "runNow"],
+      [revives, "redrive"],
+      [byKey, "cancelKey"],
+      [byKey, "deleteKey"],
+      [byKey * revives, "redriveKey"],
+    ]);
+  const caller = (): PlannedCall[] => {
+    const calls: PlannedCall[] = [];
+    const add = (verb: PlannedCall["verb"], id: string, afterMs: number) =>
+      calls.push({
+        verb,
+        id,
+        afterMs,
+        ...(verb === "enqueue" && { job: job() }),
+        losesReply: dice.chance(losses),
+      });
+    while (calls.length < 5) {
+      const [first, id] = [verb(), dice.chance(0.85) ? "a" : "b"];
+      add(first, id, dice.pick([0, dice.whole(0, 40)]));
+      // An app acts on an answer at once.
+      if (first === "cancel" && dice.chance(0.3)) add("delete", id, 0);
+      if (first === "cancel" || first === "delete") add(dice.pick(["find", "enqueue"] as const), id, 0);
+    }
+    return calls;
+  };
+  const place = (): Place => ({
+    oneWayMs: dice.pick([0, 1, 3, 12]),
+    jitterMs: dice.pick([0, 0, 4, 12]),
+    skewMs: dice.pick([0, -300, 300]),
+  });
+  return {
+    seed,
+    kind,
+    hasKeys,
+    callers: [caller(), caller(), caller()],
+    places: [place(), place(), place(), place()],
+  };
+}

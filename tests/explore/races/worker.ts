@@ -1,0 +1,13 @@
+/** A Cloudflare Worker whose queues are Durable Objects. It responds with the history of the posted plan. */
+import { createJobs } from "../../../runtimes/app/workers.ts";
+import { play, queuesOf } from "./play.ts";
+
+const queues = queuesOf("object");
+const jobs = createJobs({ queues: Object.values(queues), plan: "paid", log() {} });
+
+export class EddyQueue extends jobs.QueueObject {}
+
+export default {
+  fetch: async (request) =>
+    Response.json(await play(await request.json(), queues, [{ jobs }, { jobs }, { jobs }])),
+};
