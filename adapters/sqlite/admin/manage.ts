@@ -100,9 +100,11 @@ export function notifyRelatives(tables: Tables, row: SqlRow): void {
  * ended.
  */
 export function removeWaiting(tables: Tables, id: string, now: number): void {
-  const holders = tables.sql.holdersOfId.all(tables.queue, id);
-  if (holders.some(({ lasts }) => lasts === 1)) return;
-  for (const { seq } of holders) removeJob(tables, Number(seq), now);
+  const [first, ...others] = tables.sql.holdersOfId.all(tables.queue, id);
+  if (first === undefined || [first, ...others].some(({ lasts }) => lasts === 1)) return;
+  removeJob(tables, Number(first.seq), now);
+  // The next job may have got its key's turn now, and with it a new `seq`.
+  if (others.length > 0) removeWaiting(tables, id, now);
 }
 
 /**
