@@ -123,7 +123,7 @@ async function send(
       if (ack === undefined) continue;
       const { job } = jobs[at] as OutgoingJob;
       const { subject } = messages[at] as Publication;
-      queue.stored(subject);
+      if (!ack.duplicate) queue.stored(subject);
       placed[at] = { id: job.id, duplicate: job.dedupe && !job.unique && ack.duplicate, subject, ack };
     }
     if (failure !== undefined) {
