@@ -582,10 +582,19 @@ export interface MovedBatch {
 
 /** The options of a find. They matter only if jobs share an id, and an adapter may ignore them. */
 export interface FindOptions {
-  /** True to prefer the last of several held jobs, or of several dead letters. */
+  /** True to prefer the unfinished job that was enqueued last, or else the last dead letter. */
   readonly newestFirst?: boolean | undefined;
   /** True if another job with this id was just found. The broker may leave out jobs without `dedupe`. */
   readonly isFurther?: boolean | undefined;
+}
+
+/** The options of a cancel. */
+export interface CancelOptions {
+  /**
+   * True to delete all unfinished jobs with the id, but none that gets the id after the call has freed it.
+   * Only for a queue with `cancelsAll`.
+   */
+  readonly all?: boolean | undefined;
 }
 
 /** The options of a peek. */
@@ -749,7 +758,10 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
    * The handler of a held job may still run. So the job keeps its key's turn and its place in `running` until
    * any verdict for it arrives or its lease ends. `find`, `peek` and `sizes` no longer show it.
    */
-  cancel?(id: string): Promise<JobState | undefined>;
+  cancel?(id: string, options?: CancelOptions): Promise<JobState | undefined>;
+
+  /** True if `cancel` takes the option `all`. Otherwise Eddy looks for further jobs with the id itself. */
+  readonly cancelsAll?: boolean | undefined;
 
   /**
    * Deletes the job with this id that is kept as done. Returns false if there is none. Otherwise the id is free

@@ -147,7 +147,7 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
     find: (id, ...rest) => queue.find(checkedId("find", id), ...rest),
     watchJob: (id, listener) => queue.watchJob(checkedId("watch", id), listener),
     publish: (id, text) => queue.publish(checkedId("publish", id), text),
-    cancel: (id) => queue.cancel(checkedId("cancel", id)),
+    cancel: (id, ...rest) => queue.cancel(checkedId("cancel", id), ...rest),
     deleteDead: (id) => queue.deleteDead(checkedId("deleteDead", id)),
     forget: (id) => queue.forget(checkedId("forget", id)),
     runNow: (id, ...rest) => queue.runNow(checkedId("runNow", id), ...rest),

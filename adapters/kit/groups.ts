@@ -60,9 +60,6 @@ export interface GroupStorage {
   readonly forward?: ((message: GroupMessage) => boolean) | undefined;
 }
 
-/** A job in one of these states comes before a pending one with the same id. */
-export const UNFINISHED = ["held", "ready", "delayed"] as const;
-
 const NONE: readonly GroupMessage[] = [];
 
 /** Returns the message about a job's event, or none if it has no membership. */

@@ -70,6 +70,9 @@ export function wrapQueue(
     get peeksSignals() {
       return queue.peeksSignals;
     },
+    get cancelsAll() {
+      return queue.cancelsAll;
+    },
     get limits() {
       return queue.limits;
     },

@@ -1,6 +1,7 @@
 import type {
   BrokerLimits,
   BrokerQueue,
+  CancelOptions,
   ClaimReply,
   ClaimRequest,
   ClearedState,
@@ -31,15 +32,14 @@ import type {
   StoredGroup,
   Watch,
 } from "../../src/broker.ts";
-import { type GroupRecord, messageForPending, shownPending, UNFINISHED } from "../kit/groups.ts";
+import { ALL_STATES, UNFINISHED } from "../kit/core.ts";
+import { type GroupRecord, messageForPending, shownPending } from "../kit/groups.ts";
 import { writeHistory } from "../kit/history.ts";
 import { looseLimits } from "../kit/offers.ts";
 import type { Instant, QueueStore } from "./store.ts";
 
 /** The largest body in bytes. SQLite has the same limit. */
 const MAX_BODY_BYTES = 16 * 1024 * 1024;
-
-const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
 /** The part of a connection that its queues use. */
 export interface MemoryConnection {
@@ -53,6 +53,7 @@ export class MemoryQueue implements BrokerQueue {
   readonly name: string;
   readonly limits: BrokerLimits;
   readonly peeksSignals = true;
+  readonly cancelsAll = true;
   readonly #store: QueueStore;
   readonly #connection: MemoryConnection;
   readonly #windowMs: number;
@@ -168,8 +169,12 @@ export class MemoryQueue implements BrokerQueue {
       : this.#store.find(id, states, this.#connection.at(), newestFirst);
   }
 
-  async cancel(id: string): Promise<JobState | undefined> {
-    return this.#changePending(id, "cancel") ?? this.#store.cancel(id, this.#connection.at().now);
+  async cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
+    const at = this.#connection.at();
+    const cancelNext = () => this.#changePending(id, "cancel") ?? this.#store.cancel(id, at.now);
+    const was = cancelNext();
+    while (all && (this.#store.find(id, UNFINISHED, at) ?? this.#groupHolding(id))) cancelNext();
+    return was;
   }
 
   async deleteDead(id: string): Promise<boolean> {

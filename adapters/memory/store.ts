@@ -20,7 +20,7 @@ import type {
   SettleResult,
 } from "../../src/broker.ts";
 import { MAX_LIMITED_KEYS } from "../../src/broker.ts";
-import { hasRate, searchFor } from "../kit/core.ts";
+import { hasRate, isUnfinished, NOT_DONE, searchFor } from "../kit/core.ts";
 import { markExpired, willBeDropped } from "../kit/expiry.ts";
 import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
@@ -63,8 +63,6 @@ const NO_FOLLOW_UPS: readonly FollowUp[] = [];
 /** The two clocks are read one after the other. A larger change means that someone has set the wall clock. */
 const MAX_CLOCK_JITTER_MS = 100;
 
-const ANY_BUT_DONE = ["held", "ready", "delayed", "dead"] as const;
-
 /**
  * One queue and its rules. Each method is one synchronous step and gets the time as an argument.
  *
@@ -79,7 +77,7 @@ export class QueueStore {
   readonly #turns = new KeyTurns<MemoryJob>();
   readonly #leases = new MemoryLeases<MemoryJob>();
   readonly #index = new JobIndex<MemoryJob>(() =>
-    ANY_BUT_DONE.flatMap((state) => this.#inState(state, Infinity, 0)),
+    NOT_DONE.flatMap((state) => this.#inState(state, Infinity, 0)),
   );
   /** The jobs that got an urgent signal under a rate. Some may have lost it, or have ended. */
   readonly #urged = new Set<MemoryJob>();
@@ -120,7 +118,7 @@ export class QueueStore {
       queue: ownName,
       signalsOf: (name) => queue(name).signals,
       now: () => at().now,
-      find: (id) => this.#findIn(["held", "ready", "delayed", "dead"], id, at().now),
+      find: (id) => this.#findIn(NOT_DONE, id, at().now),
       findAll: (id) => this.#index.get(id),
       isKept: (id) => this.#done.get(id, at().now) !== undefined,
       cancel: (id) => this.cancel(id, at().now),
@@ -321,9 +319,14 @@ export class QueueStore {
   }
 
   find(id: string, states: readonly JobState[], at: Instant, newestFirst = false): PeekedJob | undefined {
+    const unfinished = newestFirst ? this.#allIn(states.filter(isUnfinished), id, at.now) : [];
+    const newest = unfinished.sort((a, b) => a.enqueuedAt - b.enqueuedAt || b.attempts - a.attempts).at(-1);
+    if (newest !== undefined) return this.#peeked(newest, stateOf(newest, at.now), at);
     for (const state of states) {
-      const index = newestFirst && (state === "held" || state === "dead") ? -1 : 0;
-      const found = state === "done" ? this.#done.get(id, at.now) : this.#findIn([state], id, at.now, index);
+      const found =
+        state === "done"
+          ? this.#done.get(id, at.now)
+          : this.#allIn([state], id, at.now).at(newestFirst ? -1 : 0);
       if (found !== undefined) return "state" in found ? found : this.#peeked(found, state, at);
     }
     return undefined;
@@ -332,7 +335,7 @@ export class QueueStore {
   cancel(
     id: string,
     now: number,
-    states: readonly Exclude<JobState, "done">[] = ANY_BUT_DONE,
+    states: readonly Exclude<JobState, "done">[] = NOT_DONE,
   ): JobState | undefined {
     const job = this.#findIn(states, id, now);
     if (job === undefined) return this.#done.get(id, now) && "done";
@@ -364,7 +367,7 @@ export class QueueStore {
   }
 
   runNow(id: string, now: number): JobState | undefined {
-    const job = this.#findIn(["delayed", ...ANY_BUT_DONE], id, now);
+    const job = this.#findIn(["delayed", ...NOT_DONE], id, now);
     if (job === undefined) return this.#done.get(id, now) && "done";
     return this.#makeReady(job, now);
   }
@@ -472,9 +475,13 @@ export class QueueStore {
   }
 
   /** Returns the oldest job with this id in the first of the states that has one. */
-  #findIn(states: readonly JobState[], id: string, now: number, index = 0): MemoryJob | undefined {
+  #findIn(states: readonly JobState[], id: string, now: number): MemoryJob | undefined {
+    return this.#allIn(states, id, now)[0];
+  }
+
+  #allIn(states: readonly JobState[], id: string, now: number): MemoryJob[] {
     const jobs = this.#index.get(id).sort((a, b) => a.position - b.position);
-    return states.flatMap((state) => jobs.filter((job) => stateOf(job, now) === state)).at(index);
+    return states.flatMap((state) => jobs.filter((job) => stateOf(job, now) === state));
   }
 
   #add(job: NewJob, at: Instant, windowMs: number): void {

@@ -1,6 +1,7 @@
 import type {
   BrokerLimits,
   BrokerQueue,
+  CancelOptions,
   ClaimReply,
   ClaimRequest,
   ClearedState,
@@ -75,6 +76,7 @@ export class QueueParts {
 export class NatsQueue implements BrokerQueue {
   readonly name: string;
   readonly lacksJobIndex = true;
+  readonly cancelsAll = true;
   readonly #settings: QueueSettings;
   readonly #parts: QueueParts;
   readonly #moving: Moving;
@@ -206,12 +208,12 @@ export class NatsQueue implements BrokerQueue {
     return watchJob(this.#parts.queue, (await this.#api("watch")).session, id, listener);
   }
 
-  async cancel(id: string): Promise<JobState | undefined> {
-    return this.#parts.tracking.singleJobs.cancel(await this.#api("cancel"), id);
+  async cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
+    return this.#parts.tracking.singleJobs.cancel(await this.#api("cancel"), id, all ? "all" : "first");
   }
 
   async deleteDead(id: string): Promise<boolean> {
-    return (await this.#parts.tracking.singleJobs.cancel(await this.#api("cancel"), id, ["dead"])) === "dead";
+    return (await this.#parts.tracking.singleJobs.cancel(await this.#api("cancel"), id, "dead")) === "dead";
   }
 
   async forget(id: string): Promise<boolean> {

@@ -78,6 +78,8 @@ export class PostgresConnection {
   isBeforeVersion7: boolean | undefined;
   /** The same for version 8. */
   isBeforeVersion8: boolean | undefined;
+  /** The same for version 10. */
+  isBeforeVersion10: boolean | undefined;
   /** Set while `together` collects calls. */
   heldCalls: HeldCall[] | undefined;
   readonly isHttp: boolean;
@@ -202,6 +204,7 @@ export class PostgresConnection {
     this.isBeforeVersion6 = (installed ?? 0) < 6;
     this.isBeforeVersion7 = (installed ?? 0) < 7;
     this.isBeforeVersion8 = (installed ?? 0) < 8;
+    this.isBeforeVersion10 = (installed ?? 0) < 10;
     if (version > SCHEMA_VERSION)
       refuse(
         `its tables have version ${version}, but this Eddy supports version ${SCHEMA_VERSION}. Update Eddy`,

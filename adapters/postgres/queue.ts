@@ -1,6 +1,7 @@
 import type {
   BrokerLimits,
   BrokerQueue,
+  CancelOptions,
   ClaimReply,
   ClaimRequest,
   ClearedState,
@@ -34,7 +35,7 @@ import type {
   StoredGroup,
 } from "../../src/broker.ts";
 import { joinResults, splitAppends } from "../kit/appends.ts";
-import { BrokerRefusedError, lowerCase } from "../kit/core.ts";
+import { ALL_STATES, BrokerRefusedError, lowerCase } from "../kit/core.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
@@ -55,8 +56,6 @@ const MAX_CLAIM_BYTES = 16 * 1024 * 1024;
 const JOBS_PER_VACUUM = 30_000;
 /** The most jobs that one statement of a `clear` or `redrive` changes. The sequence `places` allows 1,024. */
 const SLICE = 1_000;
-
-const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
 /** The most rows that a statement returns. */
 const MAX_ROWS = 2 ** 31 - 1;
@@ -128,6 +127,10 @@ export class PostgresQueue implements BrokerQueue {
 
   get peeksSignals(): boolean {
     return this.#connection.isBeforeVersion8 === false;
+  }
+
+  get cancelsAll(): boolean {
+    return this.#connection.isBeforeVersion10 === false;
   }
 
   async #watchJob(id: string, listener: JobListener): Promise<JobWatch> {
@@ -241,8 +244,8 @@ export class PostgresQueue implements BrokerQueue {
     return readPeeked(reply, bodies)[0];
   }
 
-  async cancel(id: string): Promise<JobState | undefined> {
-    return (await this.#call<JobState | null>("cancel", { id })).reply ?? undefined;
+  async cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
+    return (await this.#call<JobState | null>("cancel", { id, all })).reply ?? undefined;
   }
 
   async deleteDead(id: string): Promise<boolean> {

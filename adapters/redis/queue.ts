@@ -1,6 +1,7 @@
 import type {
   BrokerLimits,
   BrokerQueue,
+  CancelOptions,
   ClaimReply,
   ClaimRequest,
   ClearedState,
@@ -35,7 +36,7 @@ import type {
   Watch,
 } from "../../src/broker.ts";
 import { absentError, closedError } from "../kit/checked_queue.ts";
-import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
+import { ALL_STATES, BrokerError, BrokerRefusedError, UNFINISHED } from "../kit/core.ts";
 import { markExpired } from "../kit/expiry.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
@@ -97,7 +98,6 @@ const CATCH_UP = ["0", "", "0", ...ONLY_SETTLES];
 /** An exchange that tries waiting verdicts and a step of the outbox, and fails if Redis refuses the step. */
 const SEND_OUTBOX = ["", "", "0", ...ONLY_SETTLES];
 const MAX_CATCH_UP_STEPS = 20;
-const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
 /** The state of a job that was searched for, and the rest of the script's reply. */
 interface Searched {
@@ -121,6 +121,7 @@ export class RedisQueue implements BrokerQueue {
   /** The first enqueue checks what {@linkcode open} checks, in the same request. */
   readonly opensOnEnqueue = true;
   readonly peeksSignals = true;
+  readonly cancelsAll = true;
   #isOpen = false;
   #isChecked = false;
   #evictedBefore = 0;
@@ -314,10 +315,16 @@ export class RedisQueue implements BrokerQueue {
     return state && readPeeked(state, details.map(String))[0];
   }
 
-  async cancel(id: string): Promise<JobState | undefined> {
-    const { state, details } = await this.#search("cancel", id, ALL_STATES);
-    await this.#deliver("cancel", details[0]);
-    return state;
+  cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
+    return this.#cancel(id, ALL_STATES, all ? ["all"] : []);
+  }
+
+  async #cancel(id: string, states: readonly JobState[], more: string[]): Promise<JobState | undefined> {
+    const { state, details } = await this.#search("cancel", id, states, more);
+    const [queues, hasMore] = details;
+    await this.#deliver("cancel", queues);
+    const other = hasMore && (await this.#cancel(id, UNFINISHED, more));
+    return ALL_STATES.find((one) => one === state || one === other);
   }
 
   /** Calls that are made together share a request. */

@@ -1,6 +1,7 @@
 import type {
   BrokerLimits,
   BrokerQueue,
+  CancelOptions,
   ClaimReply,
   ClaimRequest,
   ClearedState,
@@ -33,11 +34,12 @@ import type {
   Watch,
 } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
-import { messageForPending, shownPending } from "../kit/groups.ts";
+import { ALL_STATES } from "../kit/core.ts";
+import { shownPending } from "../kit/groups.ts";
 import { isEnd } from "../kit/job_listeners.ts";
 import { looseLimits } from "../kit/offers.ts";
-import { cancelJob } from "./admin/cancel.ts";
-import { ALL_STATES, type FoundRow, findJob, lastLike } from "./admin/find.ts";
+import { cancelJob, cancelUnfinished } from "./admin/cancel.ts";
+import { type FoundRow, findJob, newestJob } from "./admin/find.ts";
 import { overdueIn, peekedJobOf, peekJobs, sizesOf } from "./admin/inspect.ts";
 import { belowLast, clearRelatives, clearSlice, drawLine, redriveSlice, runJobNow } from "./admin/manage.ts";
 import { moveIn, moveOut } from "./admin/move.ts";
@@ -59,7 +61,7 @@ import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./en
 import { limitedKeys, limitKey } from "./limits/key_limits.ts";
 import { pauseQueue, setRules } from "./limits/rules.ts";
 import { deliverMessages, dropMessages } from "./messages/deliver.ts";
-import { changeGroup, groupHolding, listGroups } from "./messages/groups.ts";
+import { changeGroup, changePending, groupHolding, listGroups } from "./messages/groups.ts";
 import { signalJob } from "./messages/signals.ts";
 import { wholeMs } from "./tables/clock.ts";
 import { clearDone, countDone, forgetDone } from "./tables/done.ts";
@@ -86,6 +88,7 @@ const FULL: QueueOverview["full"] = {
 export class SqliteQueue implements BrokerQueue {
   readonly name: string;
   readonly peeksSignals = true;
+  readonly cancelsAll = true;
   readonly publish?: NonNullable<BrokerQueue["publish"]>;
   #limits: BrokerLimits;
   readonly #connection: SqliteConnection;
@@ -275,23 +278,24 @@ export class SqliteQueue implements BrokerQueue {
     return this.#read("find", (tables, now) => {
       const group = states.includes("delayed") && groupHolding(tables, this.name, id, now);
       if (group) return shownPending(group);
-      const first = findJob(tables, id, states, now);
-      const found = first && newestFirst ? lastLike(tables, first, now) : first;
+      const found = (newestFirst ? newestJob : findJob)(tables, id, states, now);
       return (
         found && peekedJobOf(tables, { ...found, row: tables.sql.mailboxes.withSignals(found.row) }, true)
       );
     });
   }
 
-  async cancel(id: string): Promise<JobState | undefined> {
-    const state = (await this.#changePending("cancel", id)) ? "delayed" : await this.#cancelStored(id);
+  async cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
+    const isPending = await this.#changePending("cancel", id);
+    const state = isPending ? "delayed" : await this.#cancelStored(id, ALL_STATES, all);
     if (state !== undefined) this.#notify(id, true);
     return state;
   }
 
-  async #cancelStored(id: string, states: readonly JobState[] = ALL_STATES): Promise<JobState | undefined> {
+  async #cancelStored(id: string, states: readonly JobState[], all = false): Promise<JobState | undefined> {
     const found = await this.#withJob("cancel", id, states, (tables, found, now) => {
       cancelJob(tables, found, now);
+      if (all) cancelUnfinished(tables, id, now);
       return found;
     });
     if (found?.state === "held") this.#watchers.checkHeld(this.#number);
@@ -350,11 +354,7 @@ export class SqliteQueue implements BrokerQueue {
 
   /** Cancels a group's pending job or runs it now. Returns false if there is none. */
   #changePending(verb: "cancel" | "runNow", jobId: string): Promise<boolean> {
-    return this.#write(verb, (tables, now) => {
-      const group = groupHolding(tables, this.name, jobId, now);
-      if (group !== undefined) tables.sql.groups.messages.push(messageForPending(group, verb));
-      return group !== undefined;
-    });
+    return this.#write(verb, (tables, now) => changePending(tables, verb, jobId, now));
   }
 
   #deliverMessages(tables: Tables, now: number): void {

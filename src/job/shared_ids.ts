@@ -1,32 +1,31 @@
 /**
- * Chooses among the jobs that share an id. A broker returns one job at a time: one that has not ended, or
- * else a dead letter, or else the job that is done.
+ * Says which job a call by id means, if several have that id. A lookup shows the newest, and a cancel ends all
+ * unfinished ones. A broker returns one job at a time, in the order of `port/states.ts`.
  *
  * @module
  */
-import type { FindOptions, JobState, PeekedJob } from "../broker.ts";
+
+import type { BrokerQueue, FindOptions, JobState, PeekedJob } from "../broker.ts";
 import { UNIQUE_HEADER } from "../define/checked.ts";
+import { ALL_STATES, isUnfinished, UNFINISHED } from "../port/states.ts";
 import { isRun } from "./saved.ts";
 
 export type Find = (states?: readonly JobState[], options?: FindOptions) => Promise<PeekedJob | undefined>;
-
-/** The order in which a broker prefers states. */
-const PRECEDENCE: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
 /**
  * Returns the job that the broker prefers. A run that 0.4.0 has restarted does not hold its id, so a broker
  * may show the earlier, finished run instead.
  */
-export async function current(find: Find): Promise<PeekedJob | undefined> {
+async function current(find: Find): Promise<PeekedJob | undefined> {
   const job = await find();
   const isOfOldRun =
     job?.state === "done" &&
     isRun(job) &&
     /"type":"begin","at":\d+(?:\}|,"body"|,"received")/.test(job.saved as string);
-  return (isOfOldRun && (await find(["held", "ready", "delayed"]))) || job;
+  return (isOfOldRun && (await find(UNFINISHED))) || job;
 }
 
-/** Returns a job that has not ended, or else the one that ended last. */
+/** Returns the job that gets signals and sends text: one that has not ended, or else the one that ended last. */
 export async function lastActive(find: Find): Promise<PeekedJob | undefined> {
   return orDoneLater(find, await current(find));
 }
@@ -41,6 +40,27 @@ export async function newest(find: Find): Promise<PeekedJob | undefined> {
   return job;
 }
 
+/** Deletes every unfinished job with this stored id, or else a dead letter. Returns the first one's state. */
+export async function cancelId(queue: BrokerQueue, id: string): Promise<JobState | undefined> {
+  return queue.cancelsAll ? queue.cancel?.(id, { all: true }) : cancelOneByOne(queue, id);
+}
+
+/**
+ * Does the same for a broker that deletes one job at a time. The first deletion may free the id for a new job.
+ * So a lookup comes first, and later jobs than the one that it finds stay. Both times are the broker's.
+ */
+export async function cancelOneByOne(queue: BrokerQueue, id: string): Promise<JobState | undefined> {
+  const last = await queue.find?.(id, UNFINISHED.toReversed(), { newestFirst: true });
+  const was = await queue.cancel?.(id);
+  // A job with `unique` frees its id when it begins, and the lookup may have shown it in place of its successor.
+  let successors = last && UNIQUE_HEADER in last.headers && last.attempts > 0 ? 1 : 0;
+  for (let ended = was; last && isUnfinished(ended); ended = await queue.cancel?.(id)) {
+    const next = await queue.find?.(id, UNFINISHED, { isFurther: true });
+    if (next === undefined || (next.enqueuedAt > last.enqueuedAt && --successors < 0)) break;
+  }
+  return was;
+}
+
 /** Leaves out a job that had ended before `seen` was enqueued. It shows again when `seen` is deleted. */
 export function unlessBefore(job: PeekedJob | undefined, seen: PeekedJob | undefined): PeekedJob | undefined {
   if (job === undefined || seen === undefined || job.enqueuedAt >= seen.enqueuedAt) return job;
@@ -53,7 +73,7 @@ async function orDoneLater(find: Find, job: PeekedJob | undefined): Promise<Peek
 }
 
 async function nextAfter(find: Find, { state }: PeekedJob): Promise<PeekedJob | undefined> {
-  const later = PRECEDENCE.slice(PRECEDENCE.indexOf(state) + 1);
+  const later = ALL_STATES.slice(ALL_STATES.indexOf(state) + 1);
   return later.length === 0 ? undefined : find(later, { newestFirst: true, isFurther: true });
 }
 

@@ -26,6 +26,7 @@ import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { NOT_DONE } from "../port/states.ts";
 import { sleep } from "../util/async.ts";
 import { type FamilyLink, linksDown, linksOf, linksUp, storedLinks, storeLinks } from "./links.ts";
 import { beginPause, deleteRecord, endPause, type FullQueue, pauseLeftMs } from "./pauses.ts";
@@ -39,8 +40,6 @@ const POLL_MS = 200;
 const MAX_SEARCHED = 1_000;
 /** The most lookups in flight. */
 const CONCURRENCY = 16;
-
-const NOT_DONE: readonly JobState[] = ["held", "ready", "delayed", "dead"];
 
 type Side = ReadonlyMap<string, FullQueue>;
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { Broker, BrokerQueue, JobRef, MovedJob, RecordPage } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import { notSupported } from "../errors.ts";
@@ -22,6 +23,7 @@ import { isRun, readSaved } from "../job/saved.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
+import { NOT_DONE } from "../port/states.ts";
 import { ScheduleStore } from "../schedules/store.ts";
 import { entriesOf } from "../workflow/journal/details.ts";
 import { Journal } from "../workflow/journal/journal.ts";
@@ -46,7 +48,7 @@ export async function assertRunsCanMove(
   if (supports(to, "commit") || !supports(from, "commit")) return;
   if (worker?.queues.some(({ handler }) => handler.queue.name === source.name && handler.workflow))
     throw notSupported(to, `workflows, and queue ${source.name} has one`);
-  for (const state of ["held", "ready", "delayed", "dead"] as const)
+  for (const state of NOT_DONE)
     assertTakesRuns(to, source.name, (await source.peek?.(state, MAX_SEARCHED, { withBodies: false })) ?? []);
 }
 

@@ -5,13 +5,13 @@
  */
 import { RunRefusedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import { type ChangedJob, cancelAll } from "../workflow/control.ts";
+import { type ChangedJob, cancelJob } from "../workflow/control.ts";
 
 /**
- * Like `cancelAll`, but throws for a failed run. Its state alone would read as "a dead letter was deleted".
+ * Like `cancelJob`, but throws for a failed run. Its state alone would read as "a dead letter was deleted".
  */
 export async function cancelOrRefuse(target: ControlTarget, id: string): Promise<ChangedJob> {
-  const changed = await cancelAll(target, id);
+  const changed = await cancelJob(target, id);
   if (changed.run !== "failed") return changed;
   throw new RunRefusedError(id, "cancel", "it has failed already. Use delete to discard it");
 }

@@ -28,7 +28,7 @@ import { tagsOf } from "../job/list/entries.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders, triedOf, withoutTries } from "../job/saved.ts";
 import type { JournalEntry } from "../job/saved_run.ts";
-import { current, type Find, newest } from "../job/shared_ids.ts";
+import { type Find, newest } from "../job/shared_ids.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { encodeSignal, type Signalled, unknownReceiver } from "../job/waits/signal.ts";
 import { waitForEnd } from "../job/waits/wait_for_end.ts";
@@ -40,7 +40,7 @@ import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
 import { journalOf, type SavedJournal } from "../workflow/check.ts";
 import {
-  cancelAll,
+  cancelJob,
   deleteJob,
   pauseRun,
   type RestartOptions,
@@ -153,12 +153,12 @@ export class SingleJobs {
   }
 
   async journal(queue: QueueName, id: string): Promise<SavedJournal | undefined> {
-    const found = await current((states) => this.#find(queue, id, states));
+    const found = await newest((...query) => this.#find(queue, id, ...query));
     return found && journalOf(await this.#openQueue(queue), found).catch(refuseLost(id, "read"));
   }
 
   async cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
-    return (await this.#control(queue, "cancel", (target) => cancelAll(target, id))).was;
+    return (await this.#control(queue, "cancel", (target) => cancelJob(target, id))).was;
   }
 
   async runNow(queue: QueueName, id: string): Promise<JobState | undefined> {

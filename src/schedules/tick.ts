@@ -4,8 +4,10 @@
  *
  * @module
  */
+
 import { MAIN_RECORD, offers, type QueueRecord, type RecordPage } from "../broker.ts";
 import { describeThrown } from "../errors.ts";
+import { UNFINISHED } from "../port/states.ts";
 import { isOfRuns } from "../workflow/sweep.ts";
 import { advance } from "./advance.ts";
 import { nameInRecord, readScheduleEntry, type ScheduleEntry, toDueJob } from "./entry.ts";
@@ -125,7 +127,7 @@ async function writeTicks(store: ScheduleStore, ticks: readonly Tick[], log: Sch
 /** Looks up the last jobs of these ticks together, so that an adapter can send them in one request. */
 async function withoutOverlaps(store: ScheduleStore, ticks: readonly Tick[]): Promise<Tick[]> {
   const check = async ({ overlap, ...tick }: Tick): Promise<Tick> => {
-    if (!overlap || !(await store.queue.find(overlap.id, ["held", "ready", "delayed"]))) return tick;
+    if (!overlap || !(await store.queue.find(overlap.id, UNFINISHED))) return tick;
     const skip = store.change(tick.write.name, tick.write.ifVersion, overlap.skipped);
     return { ...skip, note: ["info", "Skipped a run, because the last one is unfinished"] };
   };

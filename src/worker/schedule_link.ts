@@ -116,8 +116,8 @@ export class ScheduleLink implements ScheduleHost {
     };
     const trustsPeek = budget?.isRemote === true && queue.peeksSignals === true;
     const losses = new Losses({ queue, send, trustsPeek, openToRead, report: this.dropped });
-    const remove = (jobs: readonly PeekedJob[]): Promise<void> =>
-      deleteDeadLetters(target, jobs, send, atOnce, losses);
+    const remove = async (jobs: readonly PeekedJob[]): Promise<void> =>
+      void (await deleteDeadLetters(target, jobs, send, atOnce, losses));
     const isAtomic = supports(context.broker, "atomic");
     const hasMore = await trimDead(
       { queue, send, keepDead: context.options.keepDead, isAtomic, now: platform.wallNow(), remove },

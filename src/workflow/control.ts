@@ -19,7 +19,7 @@ import { withoutTies } from "../job/groups/headers.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../job/saved.ts";
 import type { Control, ControlAction } from "../job/saved_run.ts";
-import { lastActive } from "../job/shared_ids.ts";
+import { cancelId, lastActive } from "../job/shared_ids.ts";
 import { statusOf } from "../job/status.ts";
 import { type Signalled, sendSignal } from "../job/waits/signal.ts";
 import { storedId } from "../names.ts";
@@ -28,8 +28,8 @@ import { Cancellation, progressOf } from "./cancellation.ts";
 import { entriesOf, type RunDetails, type RunStatus, runOf } from "./journal/details.ts";
 import { Journal } from "./journal/journal.ts";
 import { controlsIn, controlValue, hasCancel } from "./journal/signals.ts";
-import { listAsReady, listRequested } from "./list/outside_changes.ts";
-import { withItsRecords } from "./list/removal.ts";
+import { directly, listAsReady, listRequested } from "./list/outside_changes.ts";
+import { deleteDeadLetters, withItsRecords } from "./list/removal.ts";
 
 export interface RestartOptions {
   /** The name of the call to begin with, such as `"ship"` or `"send #2"`. Default: the run's beginning. */
@@ -53,29 +53,9 @@ export interface ChangedJob {
 const WAITING: readonly RunStatus[] = ["ready", "sleeping", "waiting", "retrying"];
 /** A call that takes this long may have waited for a failover. */
 const MIN_FAILOVER_MS: number = 1_000;
-/** The states of unfinished jobs, from running to not yet due. */
-const UNFINISHED: readonly JobState[] = ["held", "ready", "delayed"];
-/** Clocks can differ, so a cancel ends this many jobs even if they seem to be enqueued after the call. */
-const MAX_YOUNG_JOBS: number = 3;
-
-/** Cancels every unfinished job that had this id at the call. Returns the most advanced one. */
-export async function cancelAll(target: ControlTarget, id: string): Promise<ChangedJob> {
-  const rankOf = ({ was }: ChangedJob): number => UNFINISHED.indexOf(was as JobState);
-  const startedAt = target.platform.wallNow();
-  let last = await cancelJob(target, id);
-  let furthest = last;
-  // A run stays until a worker has ended it. Without the lookup, a further cancel could delete a dead letter.
-  for (let ended = 1; !last.run && rankOf(last) >= 0; ended += 1) {
-    const next = await target.queue.find?.(storedId(id), UNFINISHED, { isFurther: true });
-    if (next === undefined || (ended >= MAX_YOUNG_JOBS && next.enqueuedAt > startedAt)) break;
-    last = await cancelJob(target, id);
-    if (rankOf(last) >= 0 && rankOf(last) < rankOf(furthest)) furthest = last;
-  }
-  return furthest;
-}
 
 /**
- * Deletes a plain job, and asks a run and its descendants to end. A run that has ended stays as it is. In a
+ * Deletes the plain jobs of an id, or asks a run and its descendants to end. A run that has ended stays as it is. In a
  * repeated search, a run that has its cancel already is returned as `cancelled`.
  */
 export async function cancelJob(
@@ -84,7 +64,10 @@ export async function cancelJob(
   cancellation: Cancellation = new Cancellation(),
 ): Promise<ChangedJob> {
   const { queue } = target;
-  const run = target.isWorkflow === false ? undefined : await findRun(target, id);
+  const job = target.isWorkflow === false ? undefined : await findActive(target, id);
+  // A run that is enqueued from now on may begin at once, and must not be deleted without its undos.
+  if (job === undefined && target.isWorkflow) return { was: undefined };
+  const run = asRun(target, job);
   if (run !== undefined) {
     const changed = { was: run.job.state, run: run.status };
     if (changed.was === "done" || changed.was === "dead") return changed;
@@ -104,16 +87,16 @@ export async function cancelJob(
       await queue.runNow?.(run.job.id);
     if (result === "delivered") {
       // Its worker may have started children since the first lookup.
-      const job = changed.was === "held" ? await queue.find?.(run.job.id) : run.job;
-      if (job && job.state !== "done") await cancellation.passOn(target, await progressOf(queue, job));
+      const now = changed.was === "held" ? await queue.find?.(run.job.id) : run.job;
+      if (now && now.state !== "done") await cancellation.passOn(target, await progressOf(queue, now));
       if (target.platform.wallNow() - startedAt >= MIN_FAILOVER_MS) await repeatLostCancel(target, id, run);
       return changed;
     }
     // The run has left this store meanwhile.
-    if (hasBegun(run)) return { was: undefined };
+    if (hasBegun(run) || changed.was !== "delayed" || run.job.dueAt !== undefined) return { was: undefined };
   }
   // A run that waits for its group takes no signal, and has nothing to undo.
-  return { was: await queue.cancel?.(storedId(id)) };
+  return { was: await cancelId(queue, storedId(id)) };
 }
 
 /** A failover can lose a run's cancel, and keep those of its children. The run would then fail instead. */
@@ -235,12 +218,21 @@ export async function deleteJob(target: ControlTarget, id: string): Promise<bool
     throw new NotSupportedError(
       `Cannot delete job ${id}: this broker cannot delete one finished job. Use clear`,
     );
-  await withItsRecords(target, job, async () => {
-    if (job.state !== "done") await queue.cancel(job.id);
+  return withItsRecords(target, job, async () => {
+    const was = job.state === "done" ? "done" : await queue.cancel(job.id);
     // A restarted run also has the record of its earlier end. And a job may have ended just now.
-    await queue.forget?.(job.id);
+    return (await queue.forget?.(job.id)) || (was !== undefined && was !== "done");
   });
-  return true;
+}
+
+/** Deletes only the oldest dead letter with this id, with its values. Returns false if there is none. */
+export async function deleteDeadLetter(target: ControlTarget, id: string): Promise<boolean> {
+  const { queue } = target;
+  const spares = supports(target.broker, "commit") && offers(queue, "deleteDead");
+  const job = await queue.find?.(storedId(id), spares ? ["dead"] : undefined);
+  if (job?.state !== "dead") return false;
+  if (!spares) return (await queue.cancel?.(job.id)) === "dead";
+  return (await deleteDeadLetters(target, [job], directly, () => 1)) > 0;
 }
 
 /** Returns an error handler for a call that needs all of a run's journal. */
@@ -274,12 +266,17 @@ function numberOf(journal: Journal, id: string, from: string): number {
   throw new RunRefusedError(id, "restart", `${why}. Restart from there`);
 }
 
-async function findRun(
-  { queue, isWorkflow, assertMeant }: ControlTarget,
-  id: string,
-): Promise<FoundRun | undefined> {
+async function findRun(target: ControlTarget, id: string): Promise<FoundRun | undefined> {
+  return asRun(target, await findActive(target, id));
+}
+
+async function findActive({ queue, assertMeant }: ControlTarget, id: string): Promise<PeekedJob | undefined> {
   const job = queue.signal && (await lastActive(async (states) => queue.find?.(storedId(id), states)));
   if (job !== undefined) assertMeant?.(job);
+  return job;
+}
+
+function asRun({ isWorkflow }: ControlTarget, job: PeekedJob | undefined): FoundRun | undefined {
   if (job === undefined || hasJobSteps(job)) return undefined;
   const saved = readSaved(job.saved);
   const run = runOf(job, saved) ?? (isWorkflow || RUN_HEADER in job.headers ? unbegun(job) : undefined);

@@ -18,7 +18,7 @@ import { DRAIN_OPTIONS } from "../../src/http/routes/drain.ts";
 import { EVENTS_PARAMETERS } from "../../src/http/routes/events.ts";
 import { GROUPS_PARAMETERS } from "../../src/http/routes/groups.ts";
 import { HISTORY_PARAMETERS } from "../../src/http/routes/history.ts";
-import { JOB_PARAMETERS, RESULT_PARAMETERS } from "../../src/http/routes/jobs.ts";
+import { DELETE_PARAMETERS, JOB_PARAMETERS, RESULT_PARAMETERS } from "../../src/http/routes/jobs.ts";
 import { MOVE_OPTIONS } from "../../src/http/routes/move.ts";
 import {
   CLEAR_OPTIONS,
@@ -178,7 +178,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Returns a job's state and details",
     description:
-      "For a run with a large journal, pass `calls=true` to get its calls. Read a run's `run.status`, because a cancelled run has the state `done`. The values of its calls are shown up to 100,000 characters in all.",
+      "If several jobs have the id, it returns the newest, or one in the given `state`. For a run with a large journal, pass `calls=true` to get its calls. Read a run's `run.status`, because a cancelled run has the state `done`. The values of its calls are shown up to 100,000 characters in all.",
     parameters: JOB_PARAMETERS,
     responses: { 200: response.COMPONENTS.Job },
     errors: ["not-supported"],
@@ -259,6 +259,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "deleteJob",
     tag: "Jobs",
     summary: "Deletes a job or a run in any state, without running its undos",
+    description: "With `state=dead`, it deletes only the id's oldest dead letter, and spares newer jobs.",
+    parameters: DELETE_PARAMETERS,
     responses: { 200: response.DELETED_JOB },
     errors: ["not-supported"],
   },

@@ -315,4 +315,36 @@ export const uniqueCases: readonly ConformanceCase[] = [
       );
     },
   },
+  {
+    name: 'unique: "latest" replaces a retry that has its key\'s turn, and the job behind it',
+    needs: ["unique", "keys", "commit", "delay"],
+    async run({ open, shortMs, passShort }) {
+      const { queue } = await open({ rules: { perKey: { ordered: true } } });
+      const version = (body: string, delayMs = 0) =>
+        job("a", { body, delayMs, key: "k", dedupe: true, unique: "latest" });
+      await put(queue, version("one"));
+      const first = await takeOne(queue);
+      await put(queue, version("two", shortMs));
+      await settle(queue, [first], { kind: "retry", delayMs: LONG_MS, keepsTurn: true });
+      await passShort();
+      same(ids(await take(queue)), [], "the claim during the backoff");
+      same((await put(queue, version("three")))[0]?.duplicate, false, "the third enqueue");
+      same((await takeOne(queue)).body, "three", "the body");
+    },
+  },
+  {
+    name: "unique: a queue with `cancelsAll` cancels a held job and its successor in one call",
+    needs: ["unique", "delay", "cancel", "find"],
+    async run({ queue, other }) {
+      await put(queue, job("a", { dedupe: true, unique: "latest" }));
+      await takeOne(queue);
+      await put(queue, job("a", { delayMs: LONG_MS, dedupe: true, unique: "latest" }));
+      same(await other.cancel?.("a", { all: other.cancelsAll }), "held", "the state of the first");
+      same(
+        (await other.find?.("a"))?.state,
+        other.cancelsAll ? undefined : "delayed",
+        "the job that is left",
+      );
+    },
+  },
 ];

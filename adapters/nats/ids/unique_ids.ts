@@ -9,9 +9,11 @@
  *
  * @module
  */
+
 import type { NewJob } from "../../../src/broker.ts";
 import { allEnded } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import type { Identity } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { CombinedChanges } from "../state/combined.ts";
 import { toToken } from "../streams/names.ts";
@@ -91,6 +93,14 @@ export class UniqueIds {
     return this.#unfinished(api, id, await this.#note(api, id));
   }
 
+  /** True if a later job with this one's id waits. An earlier one may wait too, until it is replaced. */
+  async hasSuccessor(api: JetStreamApi, { id, uid, location }: Identity): Promise<boolean> {
+    const listed = await this.#note(api, id);
+    const own = listed.find((job) => job.uid === uid) ?? location;
+    const later = listed.filter(({ sequence }) => sequence > own.sequence);
+    return (await this.#unfinished(api, id, later)).some(({ value }) => isWaiting(value));
+  }
+
   async #list(api: JetStreamApi, id: string, arrivals: readonly ListedJob[]): Promise<void> {
     const { store, name } = this.#queue;
     let waiting = new Map<string, JobEntry>();
@@ -139,7 +149,7 @@ export class UniqueIds {
   }
 }
 
-export function isWaiting({ state }: JobRecord): boolean {
+function isWaiting({ state }: JobRecord): boolean {
   return state === "ready" || state === "delayed";
 }
 

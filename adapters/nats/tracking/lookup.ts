@@ -5,8 +5,8 @@
  */
 
 import type { FindOptions, JobState, PeekedJob } from "../../../src/broker.ts";
-import { BrokerError } from "../../kit/core.ts";
-import { type GroupRecord, UNFINISHED } from "../../kit/groups.ts";
+import { ALL_STATES, BrokerError, UNFINISHED } from "../../kit/core.ts";
+import type { GroupRecord } from "../../kit/groups.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { isOccurrenceId, looksGenerated } from "../ids/generated_ids.ts";
 import { hasKeptId } from "../ids/kept_ids.ts";
@@ -24,13 +24,20 @@ export const OR_KEEP_IDS = "For jobs with an id of your own, keepIds is enough";
 const OR_ADD_PREFIX =
   'This id looks like one that Eddy generates. If it is your own, give such ids a prefix, such as "order:"';
 
-const ALL: readonly JobState[] = [...UNFINISHED, "dead", "done"];
 const FEW_RECORDS = 8;
 /** An older result was not stored during this lookup. */
 const MAX_LOOKUP_MS = 60_000;
 
+export interface TrackedJob {
+  readonly kind: "tracked";
+  readonly state: JobState;
+  readonly entry: JobEntry;
+  /** The other unfinished jobs that had its id at the same lookup. */
+  readonly others?: readonly TrackedJob[];
+}
+
 export type FoundNatsJob = { readonly state: JobState } & (
-  | { readonly kind: "tracked"; readonly entry: JobEntry }
+  | TrackedJob
   | { readonly kind: "plain"; readonly stored: StoredMessage; readonly entry: JobEntry | undefined }
   | { readonly kind: "pending"; readonly group: GroupRecord }
   | { readonly kind: "done"; readonly job: PeekedJob }
@@ -81,7 +88,7 @@ export class Lookup {
   async find(
     api: JetStreamApi,
     id: string,
-    states: readonly JobState[] = ALL,
+    states: readonly JobState[] = ALL_STATES,
     options: FindOptions = {},
   ): Promise<FoundNatsJob | undefined> {
     const entries = await this.#entriesOf(api, id, states);
@@ -121,11 +128,15 @@ export class Lookup {
       (a, b) => (a.value.message?.sequence ?? 0) - (b.value.message?.sequence ?? 0),
     );
     const all = await Promise.all(oldestFirst.map((entry) => this.#tracked(api, entry)));
-    const tracked = (state: JobState): FoundNatsJob | undefined =>
-      all
-        .filter((one) => one?.state === state && states.includes(state))
-        .at(newestFirst && (state === "held" || state === "dead") ? -1 : 0);
-    const unfinished = UNFINISHED.map(tracked).find(Boolean);
+    const tracked = (state: JobState): TrackedJob[] => {
+      const some = all.flatMap((one) => (one?.state === state && states.includes(state) ? one : []));
+      return newestFirst && (state === "held" || state === "dead") ? some.reverse() : some;
+    };
+    const [first, ...others] = UNFINISHED.flatMap(tracked);
+    // A job with `unique` that has not begun came after those that have.
+    const successor =
+      newestFirst && others.findLast(({ entry }) => entry.value.unique && !entry.value.holder);
+    const unfinished = successor || (first && { ...first, others });
     const needsOnlyRecords = needsNoScan(id, states) || (isFurther && !states.includes("done"));
     if (unfinished !== undefined || needsOnlyRecords) return unfinished;
 
@@ -164,7 +175,7 @@ export class Lookup {
       async () =>
         (await scanned(this.#plainJobs, UNFINISHED)) ??
         pending ??
-        tracked("dead") ??
+        tracked("dead")[0] ??
         (await scanned(this.#dead, ["dead"])),
     );
     if (found !== undefined) return found;
@@ -217,7 +228,7 @@ export class Lookup {
     return (await this.#queue.store.read(api, key))?.revision === revision;
   }
 
-  async #tracked(api: JetStreamApi, entry: JobEntry): Promise<FoundNatsJob | undefined> {
+  async #tracked(api: JetStreamApi, entry: JobEntry): Promise<TrackedJob | undefined> {
     const state = await this.stateOf(api, entry.value);
     return state && { kind: "tracked", state, entry };
   }

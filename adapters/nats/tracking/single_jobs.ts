@@ -3,13 +3,15 @@
  *
  * @module
  */
+
 import type { FindOptions, JobState, PeekedJob, Signal, SignalResult } from "../../../src/broker.ts";
-import { NotSupportedError } from "../../kit/core.ts";
+import { ALL_STATES, NotSupportedError } from "../../kit/core.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
 import { peeked, withRecord } from "../admin/peek.ts";
 import { allEnded } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import { sleepFor } from "../connection/sleep.ts";
 import { originalLocationOf } from "../delivery/destination.ts";
 import { freeIds, type Removed } from "../ids/freed_ids.ts";
 import { hasKeptId } from "../ids/kept_ids.ts";
@@ -18,10 +20,11 @@ import { discardDead, makeReady } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { CombinedChanges } from "../state/combined.ts";
 import type { Groups } from "./groups.ts";
-import { type FoundNatsJob, type Lookup, OR_KEEP_IDS, USE_INDEX } from "./lookup.ts";
+import { type FoundNatsJob, type Lookup, OR_KEEP_IDS, type TrackedJob, USE_INDEX } from "./lookup.ts";
 import {
   cancelled,
   hasEnded,
+  isPending,
   isSettling,
   type JobRecord,
   jobRecordKey,
@@ -31,8 +34,13 @@ import {
   withSignal,
   wokenEarly,
 } from "./record.ts";
-import type { JobRecords } from "./record_store.ts";
+import type { JobEntry, JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
+
+/** The pauses of a wait for a result double up to this, so the wait takes about 2.5 s at most. */
+const MAX_END_PAUSE_MS = 1_280;
+
+type Cancelled = "first" | "all" | "dead";
 
 interface SingleJobsDeps {
   readonly queue: NatsQueueState;
@@ -79,62 +87,98 @@ export class NatsSingleJobs {
     return stored && withRecord({ ...peeked(queue, stored, found.state), id }, found.entry?.value);
   }
 
-  /** @throws {NotSupportedError} for a plain job that has not ended. Its worker would not notice. */
-  async cancel(api: JetStreamApi, id: string, only?: readonly ["dead"]): Promise<JobState | undefined> {
+  /**
+   * @param which `all` takes the unfinished jobs that the lookup has listed, and `dead` only a dead letter.
+   * @throws {NotSupportedError} for a plain job that has not ended. Its worker would not notice.
+   */
+  async cancel(api: JetStreamApi, id: string, which: Cancelled): Promise<JobState | undefined> {
     const { queue, lookup, records, groups } = this.#deps;
-    const found = await lookup.find(api, id, only);
+    const found = await lookup.find(api, id, which === "dead" ? ["dead"] : undefined);
     if (found === undefined) {
       // This may repeat a cancel that failed halfway.
       const entries = (await records.withId(api, id)).filter(({ value }) => value.state === "cancelled");
       await allEnded(entries.map((entry) => records.finish(api, entry)));
       const last = entries.sort((a, b) => a.revision - b.revision).at(-1)?.value;
-      if (!only && last && hasOwnId(last.uid)) await freeIds(queue, api, [{ id, messages: trailOf(last) }]);
+      if (which !== "dead" && last && hasOwnId(last.uid))
+        await freeIds(queue, api, [{ id, messages: trailOf(last) }]);
       return undefined;
     }
-    let { state } = found;
-    let uid: string | undefined;
-    let messages: Removed["messages"] = [];
-    // If its group has just ended, the job is in the queue now.
-    if (found.kind === "pending" && !(await groups.send(api, messageForPending(found.group, "cancel"))))
-      return this.cancel(api, id);
+    if (found.kind === "done") return "done";
+    // In each case below, the job may have moved on since the lookup. Nothing has changed then.
+    if (found.kind === "pending")
+      return (await groups.send(api, messageForPending(found.group, "cancel")))
+        ? found.state
+        : this.cancel(api, id, which);
     if (found.kind === "plain") {
-      if (state !== "dead")
+      if (found.state !== "dead")
         throw new NotSupportedError(
           `Cannot cancel job ${id}: NATS has no record of it. ${USE_INDEX}. ${OR_KEEP_IDS}`,
         );
-      if (!(await discardDead(queue, api, found.stored))) return this.cancel(api, id, only);
+      if (!(await discardDead(queue, api, found.stored))) return this.cancel(api, id, which);
       if (found.entry !== undefined) await queue.store.remove(api, found.entry);
-      uid = identifyStored(queue.names, found.stored).uid;
-      messages = [originalLocationOf(found.stored)];
+      const { uid } = identifyStored(queue.names, found.stored);
+      await this.#free(api, { id, messages: [originalLocationOf(found.stored)] }, uid, which);
+      return "dead";
     }
-    if (found.kind === "tracked") {
-      await records.change(api, found.entry, (record) => {
-        if (record.state === "held" || record.state === "done") state = record.state;
-        else if (only && record.state !== "dead") state = "ready";
-        return hasEnded(record) || (only && state !== "dead") ? record : cancelled(record, queue.name);
-      });
-      if (only && state !== "dead") return undefined;
-      uid = found.entry.value.uid;
-      messages = trailOf(found.entry.value);
+    const jobs = [found, ...((which === "all" && found.others) || [])];
+    const states = await allEnded(jobs.map((job) => this.#cancelTracked(api, job, which)));
+    const was = ALL_STATES.find((state) => states.includes(state));
+    return was ?? (which === "dead" ? undefined : this.cancel(api, id, which));
+  }
+
+  /** Returns the state that the job was in, or undefined if it was taken, has died or was redriven since. */
+  async #cancelTracked(api: JetStreamApi, job: TrackedJob, which: Cancelled): Promise<JobState | undefined> {
+    const { queue, records } = this.#deps;
+    const { key, value } = job.entry;
+    let last = value;
+    const isMeant = (): boolean => !hasEnded(last) && (last.state === "dead") === (value.state === "dead");
+    await records.change(api, job.entry, (record) => {
+      last = record;
+      return isMeant() ? cancelled(record, queue.name) : record;
+    });
+    if (last.state === "done" && which !== "dead") {
+      if (isPending(last)) await this.#awaitEnd(api, key);
+      return "done";
     }
-    // A newer job keeps the id.
-    if (only && uid !== undefined && hasOwnId(uid) && (await lookup.find(api, id).catch(() => true)))
-      return state;
-    if (uid === undefined || !hasOwnId(uid) || state === "done") return state;
+    if (!isMeant()) return undefined;
+    await this.#free(api, { id: value.id, messages: trailOf(last) }, value.uid, which);
+    return last.state === value.state ? job.state : (last.state as JobState);
+  }
+
+  /** Frees the id of a cancelled job. */
+  async #free(api: JetStreamApi, removed: Removed, uid: string, which: Cancelled): Promise<void> {
+    const { queue, lookup, results } = this.#deps;
+    const { id } = removed;
+    // A newer job keeps the id of a dead letter.
+    if (!hasOwnId(uid) || (which === "dead" && (await lookup.find(api, id).catch(() => true)))) return;
     // A cancel also ends the window of a newer job that is done, as on other brokers.
-    const hadWindow = !only && hasKeptId(uid) && (await this.#deps.results.endWindow(api, id));
-    await freeIds(queue, api, [{ id, messages: hadWindow ? [] : messages }]);
-    return state;
+    const hadWindow = which !== "dead" && hasKeptId(uid) && (await results.endWindow(api, id));
+    await freeIds(queue, api, [hadWindow ? { id, messages: [] } : removed]);
+  }
+
+  /**
+   * Waits while a worker stores a job's result, because its write could undo a deletion. Stores the result
+   * instead if that worker seems dead.
+   */
+  async #awaitEnd(api: JetStreamApi, key: string): Promise<JobEntry | undefined> {
+    const { queue, records } = this.#deps;
+    for (let pauseMs = 10; ; pauseMs *= 2) {
+      const entry = await queue.store.read<JobRecord>(api, key);
+      const isLate = pauseMs > MAX_END_PAUSE_MS;
+      if (entry?.value.ending === undefined || isLate) {
+        for (const one of await records.withoutRevived(api, entry ? [entry] : []))
+          await records.finish(api, one);
+        return entry;
+      }
+      await sleepFor(pauseMs, queue.options.setTimer);
+    }
   }
 
   async forget(api: JetStreamApi, id: string): Promise<boolean> {
-    const { queue, records, results } = this.#deps;
+    const { queue, results } = this.#deps;
     const done = await results.find(api, id);
     if (done === undefined) return false;
-    const entry = await queue.store.read<JobRecord>(api, jobRecordKey({ id, uid: done.uid }));
-    // An ack that is still pending would store the result again.
-    for (const pending of await records.withoutRevived(api, entry ? [entry] : []))
-      await records.finish(api, pending);
+    const entry = await this.#awaitEnd(api, jobRecordKey({ id, uid: done.uid }));
     if (hasOwnId(done.uid)) await freeIds(queue, api, [{ id, messages: entry ? trailOf(entry.value) : [] }]);
     await results.forget(api, await results.entriesOf(api, id));
     return true;

@@ -199,8 +199,10 @@ begin
   -- Signals stay undelivered while another request has a lock. In this order, because it may deliver them.
   _posted := array(select m from eddy.messages m where queue = _name and id = _args->>'id' and kind = 'signal');
   _job := eddy.find_job_or_pending(_queue, _args->>'id', _states, _now);
-  if _args->>'newestFirst' = 'true' and _job.state in ('held', 'dead') then
-    select (j).* into _last from ${SAME_ID} where (j).state = _job.state order by (j).place desc limit 1;
+  if _args->>'newestFirst' = 'true' and _job.state <> 'done' then
+    select (j).* into _last from ${SAME_ID}
+    where eddy.state_of(j, _now) = any (_states) and (j).state <> 'done' and ((j).state = 'dead') = (_job.state = 'dead')
+    order by case when (j).state <> 'dead' then array[(j).enqueued_at, -(j).attempts] end desc, (j).place desc limit 1;
     if found then _job := _last; end if;
   end if;
   -- A worker asks for a held job only. It counts the signals that it has seen, so it gets no undelivered one.
@@ -234,7 +236,7 @@ begin
   perform eddy.update_groups(_now);
 end $$;
 
--- Deletes a job, unless it is done. Returns its state.
+-- Deletes a job, unless it is done. Returns its state. With "all", the other unfinished jobs of its id go too.
 create or replace function eddy.cancel(_name text, _args jsonb, out reply text)
 language plpgsql ${PLANS} as $$
 declare
@@ -249,7 +251,12 @@ begin
   end if;
   reply := to_json(eddy.state_of(_job, _now));
   if _job.id is null or _job.state = 'done' then return; end if;
-  perform eddy.cancel_job(_queue, _job, _now, true);
+  while _job.id is not null loop
+    perform eddy.cancel_job(_queue, _job, _now, true);
+    exit when _args->>'all' is distinct from 'true' or _job.state = 'dead';
+    _job := eddy.lock_job(_queue, _args->>'id', '{held,ready,delayed}', _now);
+    if _job.id is null then perform eddy.change_pending(_queue, _args->>'id', true, _now); end if;
+  end loop;
   ${DELIVER}
 end $$;
 

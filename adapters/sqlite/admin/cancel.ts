@@ -4,9 +4,11 @@
  *
  * @module
  */
+import { UNFINISHED } from "../../kit/core.ts";
+import { changePending } from "../messages/groups.ts";
 import { seqsOf } from "../tables/rows.ts";
 import type { Tables } from "../tables/statements.ts";
-import type { FoundRow } from "./find.ts";
+import { type FoundRow, findJob } from "./find.ts";
 import { notifyRelatives, removeJob } from "./manage.ts";
 
 /** Deletes a job, unless it is done. */
@@ -16,6 +18,13 @@ export function cancelJob(tables: Tables, { state, row }: FoundRow, now: number)
     notifyRelatives(tables, row);
     cancelHeld(tables, Number(row.seq), now);
   } else if (state !== "done") removeJob(tables, Number(row.seq), now);
+}
+
+/** Deletes all unfinished jobs with this id. Each may give the next one its key's turn, and so a new `seq`. */
+export function cancelUnfinished(tables: Tables, id: string, now: number): void {
+  const next = (): FoundRow | undefined => findJob(tables, id, UNFINISHED, now);
+  for (let job = next(); job !== undefined; job = next()) cancelJob(tables, job, now);
+  changePending(tables, "cancel", id, now);
 }
 
 function cancelHeld(tables: Tables, seq: number, now: number): void {

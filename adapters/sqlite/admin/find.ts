@@ -7,7 +7,9 @@
  *
  * @module
  */
+
 import type { JobState } from "../../../src/broker.ts";
+import { ALL_STATES, isUnfinished } from "../../kit/core.ts";
 import type { SqlRow } from "../connection/driver.ts";
 import { type Tables, TURN_WAITING } from "../tables/statements.ts";
 
@@ -17,11 +19,6 @@ export interface FoundRow {
   readonly row: SqlRow;
 }
 
-/** If several jobs have the id, the first of these states wins. */
-const PRECEDENCE: readonly JobState[] = ["held", "ready", "delayed", "dead"];
-
-export const ALL_STATES: readonly JobState[] = [...PRECEDENCE, "done"];
-
 /** Returns the job that has this id and is in one of the states. */
 export function findJob(
   tables: Tables,
@@ -29,28 +26,39 @@ export function findJob(
   states: readonly JobState[],
   now: number,
 ): FoundRow | undefined {
-  const [first] = jobsWithId(tables, id, states, now);
-  if (first !== undefined) return first;
-  const row = states.includes("done") ? tables.sql.doneJob.get(tables.queue, id, now) : undefined;
-  return row && { state: "done", row };
+  return jobsWithId(tables, id, states, now)[0] ?? doneJob(tables, id, states, now);
 }
 
-/** Returns the last job with this one's id and state, if it is held or a dead letter. */
-export function lastLike(tables: Tables, found: FoundRow, now: number): FoundRow {
-  if (found.state !== "held" && found.state !== "dead") return found;
-  const statement = found.state === "held" ? tables.sql.lastHeldWithId : tables.sql.lastDeadWithId;
-  const last = statement.get(tables.queue, String(found.row.id));
-  return (last && jobAt(tables, Number(last.seq), [found.state], now)) ?? found;
+/** Returns the unfinished job that was enqueued last, or else the last dead letter, or else the finished job. */
+export function newestJob(
+  tables: Tables,
+  id: string,
+  states: readonly JobState[],
+  now: number,
+): FoundRow | undefined {
+  const minus = (a: FoundRow, b: FoundRow, column: string): number =>
+    Number(a.row[column]) - Number(b.row[column]);
+  const [unfinished] = jobsWithId(tables, id, states.filter(isUnfinished), now).sort(
+    (a, b) => minus(b, a, "enqueued_at") || minus(a, b, "attempts") || minus(b, a, "seq"),
+  );
+  if (unfinished !== undefined) return unfinished;
+  const dead = tables.sql.lastDeadWithId.get(tables.queue, id);
+  return (dead && jobAt(tables, Number(dead.seq), states, now)) ?? doneJob(tables, id, states, now);
+}
+
+function doneJob(tables: Tables, id: string, states: readonly JobState[], now: number): FoundRow | undefined {
+  const row = states.includes("done") ? tables.sql.doneJob.get(tables.queue, id, now) : undefined;
+  return row && { state: "done", row };
 }
 
 /** Returns the unfinished jobs and the oldest dead letter with this id, if they are in one of the states. */
 export function jobsWithId(tables: Tables, id: string, states: readonly JobState[], now: number): FoundRow[] {
   const { sql, queue } = tables;
-  const mayBeLive = states.some((state) => state !== "dead" && state !== "done");
+  const mayBeLive = states.some(isUnfinished);
   return [...(mayBeLive ? [sql.withChosenId, sql.withGeneratedId] : []), sql.deadWithId]
     .flatMap((statement) => statement.all(queue, id))
     .flatMap(({ seq }) => jobAt(tables, Number(seq), states, now) ?? [])
-    .sort((a, b) => PRECEDENCE.indexOf(a.state) - PRECEDENCE.indexOf(b.state));
+    .sort((a, b) => ALL_STATES.indexOf(a.state) - ALL_STATES.indexOf(b.state));
 }
 
 /**

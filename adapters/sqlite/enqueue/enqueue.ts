@@ -1,8 +1,9 @@
 import type { Enqueued, FollowUp, NewJob } from "../../../src/broker.ts";
+import { ALL_STATES } from "../../kit/core.ts";
 import { messagesOfNew } from "../../kit/groups.ts";
 import { levelOf } from "../../kit/levels.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS } from "../../kit/remembered.ts";
-import { ALL_STATES, jobsWithId } from "../admin/find.ts";
+import { jobsWithId } from "../admin/find.ts";
 import { removeWaiting } from "../admin/manage.ts";
 import { placeOfNew } from "../limits/keys.ts";
 import { dueTime } from "../tables/clock.ts";

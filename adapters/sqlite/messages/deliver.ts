@@ -4,7 +4,9 @@
  *
  * @module
  */
+
 import type { JobRef } from "../../../src/broker.ts";
+import { NOT_DONE } from "../../kit/core.ts";
 import { carryOutMessage, type MessageTarget } from "../../kit/messages.ts";
 import { cancelJob } from "../admin/cancel.ts";
 import { type FoundRow, jobsWithId } from "../admin/find.ts";
@@ -74,7 +76,7 @@ function targetOf(sql: Statements, message: MessageToJob, now: number, news: Mes
 
 /** Several jobs may share an id. An answer is then for the one that has its sender as a child. */
 function recipientOf(tables: Tables, { id, kind, sender }: MessageToJob, now: number): FoundRow | undefined {
-  const jobs = jobsWithId(tables, id, ["held", "ready", "delayed", "dead"], now);
+  const jobs = jobsWithId(tables, id, NOT_DONE, now);
   if (kind !== "answer" || jobs.length < 2) return jobs[0];
   const isParent = ({ row }: FoundRow): boolean =>
     tables.sql.mailboxes.waitOf(row).children.some((child) => isSame(child, sender));

@@ -4,9 +4,11 @@
  *
  * @module
  */
+
 import type { JobListener, Watch } from "../../../src/broker.ts";
+import { ALL_STATES } from "../../kit/core.ts";
 import { JobListeners } from "../../kit/job_listeners.ts";
-import { ALL_STATES, findJob } from "../admin/find.ts";
+import { findJob } from "../admin/find.ts";
 import type { SqliteConnection } from "../connection/connection.ts";
 import { withAppended } from "../tables/appends.ts";
 import { wholeMs } from "../tables/clock.ts";

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import {
   ENDED_KNOWN_MS,
   type JobMessage,
@@ -12,9 +13,9 @@ import {
   TOO_LARGE,
   type Wait,
 } from "../../../src/broker.ts";
-import { hasRate } from "../../kit/core.ts";
+import { ALL_STATES, hasRate } from "../../kit/core.ts";
 import { isAwaited, isOverAlready, isUrgent, resultOfSignal, signalsAfter } from "../../kit/messages.ts";
-import { ALL_STATES, type FoundRow, findJob } from "../admin/find.ts";
+import { type FoundRow, findJob } from "../admin/find.ts";
 import { runJobNow } from "../admin/manage.ts";
 import type { SqlRow } from "../connection/driver.ts";
 import type { Ended } from "../tables/done.ts";

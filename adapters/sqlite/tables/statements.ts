@@ -310,9 +310,6 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     lastDeadWithId: plain(
       "SELECT seq FROM eddy_jobs INDEXED BY eddy_dead_ids WHERE queue = ? AND id = ? AND state = 'dead' ORDER BY seq DESC LIMIT 1",
     ),
-    lastHeldWithId: onJobs(
-      "SELECT seq FROM eddy_jobs INDEXED BY eddy_ids WHERE queue = ? AND id = ? AND dedupe_ms IS NOT NULL AND state = 'held' ORDER BY seq DESC LIMIT 1",
-    ),
     withChosenId: onJobs(
       "SELECT seq FROM eddy_jobs INDEXED BY eddy_ids WHERE queue = ? AND id = ? AND dedupe_ms IS NOT NULL",
     ),

@@ -15,7 +15,7 @@ import { limitedKeys, limitKey } from "../../../src/job/key_limits.ts";
 import { endsKey } from "../../../src/job/list/types.ts";
 import { offered } from "../../../src/job/offered.ts";
 import { pausedKeys, pauseKey, resumeKey } from "../../../src/job/paused_keys/changes.ts";
-import { current } from "../../../src/job/shared_ids.ts";
+import { newest } from "../../../src/job/shared_ids.ts";
 import { storedId } from "../../../src/names.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { actOnPage } from "../../../src/producer/bulk.ts";
@@ -162,8 +162,8 @@ export function managedQueue(
       return jobs.map((job) => listedJob(job, options.withBodies === true) as ListEntry);
     },
     async job(id, withBody) {
-      const found = await current((states) =>
-        able("looking up single jobs", queue.find)(storedId(id), states),
+      const found = await newest((...query) =>
+        able("looking up single jobs", queue.find)(storedId(id), ...query),
       );
       return found && (shownWithBody(await shownJob(target, found, true), withBody) as ShownJob);
     },

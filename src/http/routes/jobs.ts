@@ -7,20 +7,22 @@
 import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { isJobId, type PeekedJob } from "../../broker.ts";
+import { isJobId, type JobState, type PeekedJob } from "../../broker.ts";
 import { shownResult } from "../../define/shown_value.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
-import { current } from "../../job/shared_ids.ts";
+import { newest } from "../../job/shared_ids.ts";
 import { storedId } from "../../names.ts";
+import { ALL_STATES } from "../../port/states.ts";
 import type { Producer } from "../../producer/producer.ts";
 import { cancelOrRefuse } from "../../producer/refusals.ts";
 import { shownJob, shownWithBody } from "../../producer/shown_job.ts";
 import { type JobDetails, RESTART } from "../../producer/single_jobs.ts";
 import { idFromSegment } from "../../util/id_paths.ts";
-import { options, wholeText } from "../../util/validate.ts";
+import { oneOf, options, wholeText } from "../../util/validate.ts";
 import { journalOf } from "../../workflow/check.ts";
 import {
   type ChangedJob,
+  deleteDeadLetter,
   deleteJob,
   pauseRun,
   refuseLost,
@@ -47,7 +49,9 @@ export const JOB_PARAMETERS = options({
   bodies: BOOLEAN_PARAMETER,
   bodyStart: BOOLEAN_PARAMETER,
   calls: BOOLEAN_PARAMETER,
+  state: v.optional(oneOf(ALL_STATES)),
 });
+export const DELETE_PARAMETERS = options({ state: v.optional(oneOf(["dead"])) });
 /** Servers and proxies cut connections that are silent for longer, and a Worker has 50 requests. */
 const MAX_WAIT_MS = 30_000;
 export const RESULT_PARAMETERS = options({
@@ -66,10 +70,10 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
   const targetOf = (c: Context): Promise<ControlTarget> => registry.target(c.req.param("queue") ?? "");
 
   routes.get(path, async (c) => {
-    const { bodies, bodyStart, calls } = parametersOf(c, JOB_PARAMETERS);
+    const { bodies, bodyStart, calls, state } = parametersOf(c, JOB_PARAMETERS);
     const withBody = allowedBodies(c, bodies, bodyStart);
     const target = await targetOf(c);
-    const job = await shownJob(target, await find(target, c), calls === "true");
+    const job = await shownJob(target, await find(target, c, state), calls === "true");
     return c.json(shownWithBody(accessOf(c) === "full" ? job : withoutData(job), withBody));
   });
   refuseOtherMethods(routes, path, READ_METHODS);
@@ -111,7 +115,7 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
     act: (target: ControlTarget, id: string, c: Context) => Promise<object>,
   ): void => {
     routes.post(`${path}/${verb}`, async (c) => {
-      assertNoParameters(c);
+      if (verb !== "delete") assertNoParameters(c);
       const target = await targetOf(c);
       const { queue } = target;
       const id = idOf(c);
@@ -127,8 +131,9 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
   change("restart", "signal", async (target, id, c) => ({
     was: await restartRun(target, id, await jsonOptionsOf(c.req.raw, RESTART)),
   }));
-  change("delete", "cancel", async (target, id) => {
-    if (await deleteJob(target, id)) return { deleted: true };
+  change("delete", "cancel", async (target, id, c) => {
+    const remove = parametersOf(c, DELETE_PARAMETERS).state ? deleteDeadLetter : deleteJob;
+    if (await remove(target, id)) return { deleted: true };
     throw unknownJob();
   });
   return routes;
@@ -141,9 +146,11 @@ function mustChange(changed: ChangedJob): ChangedJob {
   throw new Refusal(409, "job-done", `The job is ${run ?? was} already, so nothing was changed`, { run });
 }
 
-async function find({ queue }: ControlTarget, c: Context): Promise<PeekedJob> {
+/** Returns the id's first job in this state, or else its newest job. */
+async function find({ queue }: ControlTarget, c: Context, state?: JobState): Promise<PeekedJob> {
   const find = supported(queue, "looking up single jobs", queue.find);
-  const found = await current((states) => find(storedId(idOf(c)), states));
+  const id = storedId(idOf(c));
+  const found = (state && (await find(id, [state]))) ?? (await newest((...query) => find(id, ...query)));
   if (found === undefined) throw unknownJob();
   return found;
 }

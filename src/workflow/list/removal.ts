@@ -109,7 +109,7 @@ export const REQUESTS_PER_RUN = 7;
 
 /**
  * Deletes dead letters with their values, except those that were redriven meanwhile. Several deletions are in
- * flight together, so that an adapter can send them in one request.
+ * flight together, so that an adapter can send them in one request. Returns how many it has deleted.
  *
  * @param atOnce returns how many that may be now.
  * @param losses reports the work that goes with them.
@@ -120,8 +120,9 @@ export async function deleteDeadLetters(
   send: Send,
   atOnce: () => number,
   losses?: Losses,
-): Promise<void> {
+): Promise<number> {
   const { queue, isWorkflow } = target;
+  let deleted = 0;
   for (const left = [...jobs]; left.length > 0; ) {
     const reports = new Map<string, (() => void) | undefined>();
     for (const job of left) {
@@ -146,17 +147,24 @@ export async function deleteDeadLetters(
     const requests = some.length + (isWorkflow ? REQUESTS_PER_RUN - 1 : 0);
     const removed = await send("deleteDead", () => whileUnlisting(target, some, remove), requests);
     for (const job of removed) await deletePagesOf(target, job, send);
+    deleted += removed.length;
   }
+  return deleted;
 }
 
-/** Calls `remove`, which deletes a job. Then the run's entry and pages go too. */
+/** Calls `remove`, which deletes a job, and returns its result. The run's entry and pages go too. */
 export async function withItsRecords(
   target: ControlTarget,
   job: PeekedJob,
-  remove: () => Promise<void>,
-): Promise<void> {
-  await whileUnlisting(target, [job], () => remove().then(() => [job]));
+  remove: () => Promise<boolean>,
+): Promise<boolean> {
+  let wasFound = false;
+  await whileUnlisting(target, [job], async () => {
+    wasFound = await remove();
+    return [job];
+  });
   await deletePagesOf(target, job, directly);
+  return wasFound;
 }
 
 async function deletePagesOf({ broker, queue }: ControlTarget, job: PeekedJob, send: Send): Promise<void> {

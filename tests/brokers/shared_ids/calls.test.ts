@@ -1,5 +1,6 @@
 // needs: redis, nats
 /** What it costs to look for further jobs with an id, and which job the dashboard shows. */
+
 import { afterAll, expect, test } from "bun:test";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { createJobs, PermanentError, queue } from "../../../runtimes/app/mod.ts";
@@ -8,6 +9,7 @@ import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { tapped } from "../../support/nats_tap.ts";
 import { until } from "../../support/until.ts";
+import { eddy } from "../../surfaces/cli/warm_process.ts";
 
 const [redis, nats] = await Promise.all([startRedisOverHttp(), startNats()]);
 afterAll(() => Promise.all([redis.stop(), nats.stop()]));
@@ -44,16 +46,15 @@ function appOn(connect) {
   };
 }
 
-// In 0.9.0, each of these calls took one request.
 test.each([
-  ["ready", "untilDone", 1, 2],
-  ["delayed", "untilDone", 1, 2],
-  ["held", "untilDone", 1, 2],
+  ["ready", "untilDone", 1, 1],
+  ["delayed", "untilDone", 1, 1],
+  ["held", "untilDone", 1, 1],
   ["dead", "untilDone", 2, 1],
   ["done", "untilDone", 1, 1],
-  ["ready", "latest", 2, 2],
-  ["delayed", "latest", 2, 2],
-  ["held", "latest", 2, 2],
+  ["ready", "latest", 2, 1],
+  ["delayed", "latest", 2, 1],
+  ["held", "latest", 2, 1],
   ["dead", "latest", 2, 1],
   ["done", "latest", 1, 1],
 ])(
@@ -94,15 +95,39 @@ function routesOf({ jobs, work }) {
   };
 }
 
-test("the dashboard shows and deletes a dead letter whose id a newer job has used", async () => {
+test.each(["done", "delayed"])(
+  "the routes show a newer %s job, and delete the dead letter beside it",
+  async (state) => {
+    await using app = appOn(() => redis.connect());
+    await app.add("dead");
+    await app.add(state);
+    const call = routesOf(app);
+    expect(await call("GET")).toMatchObject({ state });
+    expect(await call("GET", "?state=dead")).toMatchObject({ state: "dead" });
+    expect(await call("POST", "/delete?state=dead")).toMatchObject({ deleted: true });
+    expect(await call("POST", "/delete?state=dead")).toMatchObject({ code: "unknown-job" });
+    expect(await call("GET", "?state=dead")).toMatchObject({ state });
+    expect((await app.jobs.counts(app.work)).failed).toBe(0);
+  },
+);
+
+test("the route for a delete takes a dead letter and the result of a newer job", async () => {
   await using app = appOn(() => redis.connect());
   await app.add("dead");
   await app.add("done");
   const call = routesOf(app);
-  expect(await call("GET")).toMatchObject({ state: "dead" });
   expect(await call("GET", "/result")).toMatchObject({ result: null });
+  expect(await call("POST", "/delete?state=done")).toMatchObject({ code: "invalid-option" });
   expect(await call("POST", "/delete")).toMatchObject({ deleted: true });
-  expect((await app.jobs.counts(app.work)).failed).toBe(0);
+  expect(await app.jobs.find(app.work, "a")).toBeUndefined();
+});
+
+test("the command shows the newest job", async () => {
+  await using app = appOn(() => new NatsBroker({ url: nats.url, keepIds: true }));
+  await app.add("dead");
+  await app.add("done");
+  const { out } = await eddy(["job", app.work.name, "a", "--json", "--broker", nats.url]);
+  expect(JSON.parse(out)).toMatchObject({ state: "done" });
 });
 
 test("the route for a cancel ends both jobs", async () => {
@@ -111,17 +136,6 @@ test("the route for a cancel ends both jobs", async () => {
   await app.add("delayed", { unique: "latest" });
   expect(await routesOf(app)("POST", "/cancel")).toMatchObject({ was: "held" });
   expect(await app.jobs.counts(app.work)).toMatchObject({ running: 0, delayed: 0 });
-});
-
-test("a cancel ends a redriven job and the newer one", async () => {
-  await using app = appOn(() => redis.connect());
-  const { jobs, work } = app;
-  await app.add("dead");
-  await app.add("delayed");
-  await jobs.pauseQueue(work);
-  await jobs.redrive(work);
-  expect(await jobs.cancel(work, "a")).toBe("ready");
-  expect(await jobs.find(work, "a")).toBeUndefined();
 });
 
 test("a wait for a job that fails like the one before it gets the new failure", async () => {
@@ -133,12 +147,12 @@ test("a wait for a job that fails like the one before it gets the new failure", 
 });
 
 test.each([
-  ["delayed", "untilDone", "cancel"],
-  ["held", "latest", "find"],
-  ["held", "latest", "cancel"],
+  ["delayed", "untilDone", "cancel", 1],
+  ["held", "latest", "find", 2],
+  ["held", "latest", "cancel", 1],
 ])(
-  "behind a backlog on Redis, a %s job with unique %s takes two requests to %s",
-  async (state, unique, call) => {
+  "behind a backlog on Redis, a %s job with unique %s and a %s take %d requests",
+  async (state, unique, call, requests) => {
     await using app = appOn(() => redis.connect());
     const { jobs, work, own } = app;
     await app.add(state, { unique });
@@ -146,36 +160,53 @@ test.each([
     for (let n = 0; n < 5; n += 1) await jobs.enqueueMany(work, Array(1_000).fill({ body: "ready" }));
     const before = own.requests;
     await jobs[call](work, "a");
-    expect(own.requests - before).toBe(2);
+    expect(own.requests - before).toBe(requests);
   },
 );
 
-test("a cancel ends many running jobs, and returns while a producer keeps using their id", async () => {
-  const gate = Promise.withResolvers();
-  let [started, added] = [0, 0];
-  const work = queue("busy").handle(() => ++started && gate.promise, { concurrency: 6 });
-  const other = createJobs({ queues: [work], broker: () => redis.connect(), log() {} });
-  const add = (delay) => other.enqueue(work, null, { id: "a", unique: "latest", delay });
-  await other.start();
-  for (let n = 1; n <= 6; n += 1) await add(0).then(() => until("it runs", () => started === n));
-
-  // Each lookup of the cancel finds that the id was used again.
-  const broker = redis.connect();
-  const open = broker.queue.bind(broker);
-  broker.queue = (...args) => {
-    const opened = open(...args);
-    const find = opened.find.bind(opened);
-    opened.find = async (...query) => {
-      await Bun.sleep(2);
-      if (++added < 100) await add("1h");
-      return find(...query);
-    };
-    return opened;
-  };
-  const jobs = createJobs({ queues: [work], broker: () => broker, log() {} });
+test("behind a backlog without an index, a cancel on Redis ends a running job and its successor", async () => {
+  await using app = appOn(() => redis.connect());
+  const { jobs, work } = app;
+  await app.add("held", { unique: "latest" });
+  await jobs.pauseQueue(work);
+  await jobs.enqueue(work, "ready", { id: "a", unique: "latest" });
+  for (let n = 0; n < 5; n += 1) await jobs.enqueueMany(work, Array(1_000).fill({ body: "ready" }));
   expect(await jobs.cancel(work, "a")).toBe("held");
-  expect(added).toBeLessThan(20);
-  expect(await other.counts(work)).toMatchObject({ running: 0, delayed: 1 });
-  gate.resolve();
-  await Promise.all([jobs.close(), other.close()]);
+  expect(await jobs.counts(work)).toMatchObject({ running: 0, ready: 5_000 });
 });
+
+test.each([true, false])(
+  "a cancel ends many running jobs while their id is in use, with cancelsAll %s",
+  async (cancelsAll) => {
+    const gate = Promise.withResolvers();
+    let [started, added] = [0, 0];
+    const work = queue("busy").handle(() => ++started && gate.promise, { concurrency: 6 });
+    const other = createJobs({ queues: [work], broker: () => redis.connect(), log() {} });
+    const add = (delay) => other.enqueue(work, null, { id: "a", unique: "latest", delay });
+    await other.start();
+    for (let n = 1; n <= 6; n += 1) await add(0).then(() => until("it runs", () => started === n));
+
+    await add("1h");
+
+    // Each lookup of the cancel finds that the id was used again.
+    const broker = redis.connect();
+    const open = broker.queue.bind(broker);
+    broker.queue = (...args) => {
+      const opened = open(...args);
+      Object.defineProperty(opened, "cancelsAll", { value: cancelsAll });
+      const find = opened.find.bind(opened);
+      opened.find = async (...query) => {
+        await Bun.sleep(2);
+        if (++added < 100) await add("1h");
+        return find(...query);
+      };
+      return opened;
+    };
+    const jobs = createJobs({ queues: [work], broker: () => broker, log() {} });
+    expect(await jobs.cancel(work, "a")).toBe("held");
+    expect(added).toBeLessThan(20);
+    expect(await other.counts(work)).toMatchObject({ running: 0, delayed: cancelsAll ? 0 : 1 });
+    gate.resolve();
+    await Promise.all([jobs.close(), other.close()]);
+  },
+);

@@ -53,7 +53,15 @@ local function is_id_free()
   return not error_in(holders) and (tonumber(holders) or 0) < 1
 end
 
+-- True if a job with a unique id was enqueued after this held one, and waits.
+local function has_successor(record)
+  local waiting = is_newest_first and contains(record, field_of_id .. '~') and try('LINDEX', PREFIX .. 'id:' .. id, 0)
+  local function time_of(one) return tonumber(string.match(one, '^%d+|(%d+)')) end
+  return type(waiting) == 'string' and time_of(waiting) >= time_of(record)
+end
+
 local held, has_no_end = deed == 'find' and held_job(), false
+if held and has_successor(held.record) then held = false end
 if held and not state.appends then return found('held', held.record) end
 if deed == 'find' and not (held or state.grouped) and wants('done') and is_id_free() and
   not call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')[1] then
@@ -70,12 +78,13 @@ end
  * and `further` for the `FindOptions`; the number of the place to start at; how many jobs to skip there; `1`
  * to read long places that have no index; the name, the value and the reserve of a signal. A find may end
  * with the most bytes to return. For a larger job, its reply says to start again. `runNow` may end with the
- * due time that its job must have.
+ * due time that its job must have, and `cancel` with `all`.
  *
  * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
  * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
  * job begin with a line, as `PEEK` returns them. A delayed job is followed by its due time. In place of
- * the record, `signal` returns its result, and `cancel` the queues with messages.
+ * the record, `signal` returns its result, and `cancel` the queues with messages. With `all`, a 1 follows if a
+ * further job needs another request.
  *
  * The deed `deleteDead` takes several ids in place of the signal, and deletes the oldest dead letter of each.
  * Its reply ends with the queues with messages, and a list with 1 for each id that had a dead letter.
@@ -148,9 +157,6 @@ local function act(where, job, text, due)
   return found(where, announce_messages())
 end
 
-if deed ~= 'find' then held = held_job() end
-if held then return act('held', held, deed == 'find' and with_appended(held.lease, {held.record}, held.index)[1]) end
-
 -- Returns the reply for a dead letter or a finished job with the id, if there is one.
 local function ended()
   if has_no_end then return end
@@ -162,13 +168,6 @@ local function ended()
   end
   local done = wants('done') and call('GET', PREFIX .. 'done:' .. id)
   return done and found('done', deed == 'find' and done or 'ended')
-end
--- If no unfinished job holds the id, an ended one saves the search. That could miss a job without dedupe,
--- which must not lose a signal or a cancel.
-local group = wants('delayed') and group_holding(id)
-if not group and deed ~= 'signal' and deed ~= 'cancel' and is_id_free() then
-  local known = ended()
-  if known or wants('further') then return known or {'ok', 0, 0} end
 end
 
 -- Searches one place. Returns the job or nil, true unless there is more to read, its field and its index.
@@ -209,51 +208,76 @@ local function first_waiting(record)
   return due and first
 end
 
-local is_one_request = start == 1 and skip == 0
-local route = {{'ZRANGE', DELAYED}}
-if wants('ready') then
-  if state.keys then route[2] = {'ZRANGE', WAITING} end
-  for level = 2, 0, -1 do route[#route + 1] = {'LRANGE', ready(level)} end
-  route[#route + 1] = {'ZRANGE', RETURNED}
+local function search()
+  if deed ~= 'find' then held = held_job() end
+  if held then return act('held', held, deed == 'find' and with_appended(held.lease, {held.record}, held.index)[1]) end
+
+  -- If no unfinished job holds the id, an ended one saves the search. That could miss a job without dedupe,
+  -- which must not lose a signal or a cancel.
+  local group = wants('delayed') and group_holding(id)
+  if not group and deed ~= 'signal' and (deed ~= 'cancel' or wants('further')) and is_id_free() then
+    local known = ended()
+    if known or wants('further') then return known or {'ok', 0, 0} end
+  end
+
+  local is_one_request = start == 1 and skip == 0
+  local route = {{'ZRANGE', DELAYED}}
+  if wants('ready') then
+    if state.keys then route[2] = {'ZRANGE', WAITING} end
+    for level = 2, 0, -1 do route[#route + 1] = {'LRANGE', ready(level)} end
+    route[#route + 1] = {'ZRANGE', RETURNED}
+  end
+  for at = start, (wants('delayed') or wants('ready')) and #route + 1 or 0 do
+    if not route[at] then break end
+    local command, key = unpack(route[at])
+    local record, is_read, field, index = seek(command, key)
+    if record and at == 1 and deed ~= 'signal' then
+      record = first_waiting(record)
+      -- The delayed job is still found if the other one is not.
+      if not record then route[#route + 1] = route[1] end
+    end
+    if record then
+      -- A signal treats delayed and ready jobs alike.
+      local due = key == DELAYED and deed ~= 'signal' and tonumber(call('ZSCORE', key, record))
+      local where = due and due > now() and 'delayed' or 'ready'
+      if not wants(where) then break end
+      local job = {key = key, field = field, index = command == 'LRANGE' and index, record = record}
+      return act(where, job, record, where == 'delayed' and due or nil)
+    end
+    -- A signal prefers an index to several requests, between which it could miss its job.
+    if not is_read and (skip >= most_read or deed == 'signal' and most_read < math.huge) then
+      return {'ok', -1, 0}
+    end
+    if not is_read then return {'ok', at, math.max(0, skip - math.floor(seen.jobs / 100))} end
+    skip = 0
+  end
+  if group then
+    if deed == 'signal' then return found('delayed', 'unknown') end
+    local pending = call('HMGET', group.key, 'at', 'record')
+    if deed ~= 'find' then
+      change_group(group, deed)
+      conclude()
+    end
+    return found('delayed', '0|' .. pending[1] .. '|' .. pending[2], '')
+  end
+  if deed == 'cancel' and is_one_request then free_lost_id(id) end
+  local reply = ended()
+  if reply then return reply end
+  if deed == 'signal' and call('EXISTS', PREFIX .. 'ended:' .. id) == 1 then return found('done', 'ended') end
+  return {'ok', 0, 0}
 end
-for at = start, (wants('delayed') or wants('ready')) and #route + 1 or 0 do
-  if not route[at] then break end
-  local command, key = unpack(route[at])
-  local record, is_read, field, index = seek(command, key)
-  if record and at == 1 and deed ~= 'signal' then
-    record = first_waiting(record)
-    -- The delayed job is still found if the other one is not.
-    if not record then route[#route + 1] = route[1] end
-  end
-  if record then
-    -- A signal treats delayed and ready jobs alike.
-    local due = key == DELAYED and deed ~= 'signal' and tonumber(call('ZSCORE', key, record))
-    local where = due and due > now() and 'delayed' or 'ready'
-    if not wants(where) then break end
-    local job = {key = key, field = field, index = command == 'LRANGE' and index, record = record}
-    return act(where, job, record, where == 'delayed' and due or nil)
-  end
-  -- A signal prefers an index to several requests, between which it could miss its job.
-  if not is_read and (skip >= most_read or deed == 'signal' and most_read < math.huge) then
-    return {'ok', -1, 0}
-  end
-  if not is_read then return {'ok', at, math.max(0, skip - math.floor(seen.jobs / 100))} end
-  skip = 0
+
+local reply = search()
+if deed ~= 'cancel' or arg() ~= 'all' or not contains('held ready delayed', reply[4] or 'none') then return reply end
+-- No other client can take the id before this script ends.
+states = 'held ready delayed further'
+while true do
+  start, skip, holders = 1, 0, nil
+  local other = search()
+  if not other[4] then return found(reply[4], reply[5], other[2] ~= 0 and 1 or nil) end
+  if other[4] == 'ready' and reply[4] == 'delayed' then reply[4] = 'ready' end
+  if other[5] ~= '' then reply[5] = other[5] end
 end
-if group then
-  if deed == 'signal' then return found('delayed', 'unknown') end
-  local pending = call('HMGET', group.key, 'at', 'record')
-  if deed ~= 'find' then
-    change_group(group, deed)
-    conclude()
-  end
-  return found('delayed', '0|' .. pending[1] .. '|' .. pending[2], '')
-end
-if deed == 'cancel' and is_one_request then free_lost_id(id) end
-local reply = ended()
-if reply then return reply end
-if deed == 'signal' and call('EXISTS', PREFIX .. 'ended:' .. id) == 1 then return found('done', 'ended') end
-return {'ok', 0, 0}
 `,
   FAST_FIND,
 );

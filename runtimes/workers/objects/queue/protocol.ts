@@ -25,6 +25,7 @@ export const NEWER_VERBS = {
   commit: "exchange",
   unseenSignals: "exchange",
   replacesDone: "enqueue",
+  cancelsAll: "cancel",
 } as const;
 
 export interface CallDepth {

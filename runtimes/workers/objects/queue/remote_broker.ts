@@ -10,6 +10,7 @@ import { checkedQueue } from "../../../../adapters/kit/checked_queue.ts";
 import { type QueueMethods, wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
 import { SQLITE_CAPABILITIES } from "../../../../adapters/sqlite/capabilities.ts";
 import { OBJECT_BROKER } from "../../../../adapters/sqlite/connection/durable_object_driver.ts";
+import type { JobState } from "../../../../src/broker.ts";
 import {
   ANY_SIGNAL,
   type Broker,
@@ -22,6 +23,7 @@ import {
   type Settlement,
 } from "../../../../src/broker.ts";
 import { type Diagnostics, isScratchName } from "../../../../src/diagnostics.ts";
+import { cancelOneByOne } from "../../../../src/job/shared_ids.ts";
 import type { ObjectNamespace } from "../../types.ts";
 import { type ObjectEvents, objectContext } from "../shared/events.ts";
 import { OBJECT_VERBS, type ObjectCall, objectLimits, type QueueObjectStub, replyTo } from "./protocol.ts";
@@ -142,6 +144,7 @@ function objectQueue(
     // The object opens its queue at every call.
     opensOnEnqueue: true,
     peeksSignals: true,
+    cancelsAll: true,
     memo: undefined as string | undefined,
   };
   // During a deploy the object may run an earlier release, whose verdicts can neither append nor commit.
@@ -163,6 +166,11 @@ function objectQueue(
       args[1].some(({ replacesDone }) => replacesDone)
         ? (call("replacesDone", args) as ReturnType<BrokerQueue["enqueue"]>)
         : remote.enqueue(...args),
+    cancel: (id, options) =>
+      (call(options?.all ? "cancelsAll" : "cancel", [id, options]) as Promise<JobState | undefined>).catch(
+        // An object of an earlier release refuses the verb.
+        (error) => (error instanceof RangeError ? cancelOneByOne(remote, id) : Promise.reject(error)),
+      ),
     claim: (request) => remote.claim(sendable(request)),
     settle: async (settle) =>
       settle.some(needsCommit)

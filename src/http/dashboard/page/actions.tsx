@@ -11,7 +11,7 @@ import { type ApiError, call, type Job, type Queue, type QueueRules, queuePath }
 import { clock, count, counted, visible } from "./format.ts";
 import { act, ask, type Question } from "./parts/dialog.tsx";
 import { Icon } from "./parts/icon.tsx";
-import { go } from "./route.ts";
+import { go, queryOf } from "./route.ts";
 
 const post = <T,>(path: string, options?: object) => call<T>("POST", path, options);
 
@@ -252,20 +252,24 @@ export function removeSome({ queue, state, ids, about = "" }: SomeJobs): void {
 
 type Removed = "deleted" | "cancelled" | "left";
 
-/**
- * Deletes a job if it is still in this state. The id of a dead letter may belong to a new job by now, which
- * must live.
- */
+/** Deletes a job if it is still in this state. */
 async function removeIn(queue: string, state: JobState, id: string): Promise<Removed> {
   try {
-    const job = await call<{ state: JobState }>("GET", queuePath(queue, "jobs", id));
-    if (job.state !== state) return "left";
-    const path = queuePath(queue, "jobs", id, state === "dead" ? "delete" : "cancel");
-    return (await post<{ run?: string }>(path)).run ? "cancelled" : "deleted";
+    if (state !== "dead") {
+      const job = await call<Job>("GET", queuePath(queue, "jobs", id) + queryOf({ state }));
+      if (job.state !== state) return "left";
+    }
+    return (await remove(queue, id, state)).run ? "cancelled" : "deleted";
   } catch (error) {
     if ((error as ApiError).code === "unknown-job") return "left";
     throw error;
   }
+}
+
+/** The id of a dead letter may belong to a newer job by now, which must stay. */
+function remove(queue: string, id: string, state: JobState): Promise<{ readonly run?: string }> {
+  const path = queuePath(queue, "jobs", id);
+  return post(state === "dead" ? `${path}/delete?state=dead` : `${path}/cancel`);
 }
 
 /** So many found jobs are changed at a time. */
@@ -344,9 +348,8 @@ export function cancel(queue: string, id: string, state: JobState, onDone: () =>
     verb: state === "held" ? "Stop and delete" : "Delete job",
     isDangerous: true,
     async run() {
-      const path = queuePath(queue, "jobs", id, state === "dead" ? "delete" : "cancel");
       // A run may have begun since the page was shown.
-      if ((await post<{ run?: string }>(path)).run) return `${id} will be cancelled`;
+      if ((await remove(queue, id, state)).run) return `${id} will be cancelled`;
       onDone();
       return `${id} was cancelled`;
     },

@@ -173,6 +173,11 @@ export function queuePath(queue: string, ...rest: readonly string[]): string {
   return ["v1/queues", queue, ...rest].map((part, i) => (i === 0 ? part : idToSegment(part))).join("/");
 }
 
+/** Returns the query for a shown job. A dead letter names its state, because a newer job may have its id. */
+export function ownQuery({ state }: { readonly state: string }): { readonly state?: "dead" } {
+  return state === "dead" ? { state } : {};
+}
+
 const changes = new EventTarget();
 
 /** Polls everything on the page now, because something was changed. */

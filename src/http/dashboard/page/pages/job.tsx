@@ -8,7 +8,7 @@ import { useState } from "preact/hooks";
 import { statusOf } from "../../../../job/status.ts";
 import { useCanChange } from "../access.ts";
 import { cancel, redrive, runAgain, runNow } from "../actions.tsx";
-import { type Job, queuePath, usePolled } from "../api.ts";
+import { type Job, ownQuery, queuePath, usePolled } from "../api.ts";
 import { attemptsText, capital, clock, duration, fromNow, visible } from "../format.ts";
 import { Body, Facts, Progress, Values } from "../parts/facts.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -16,7 +16,7 @@ import { RunActions } from "../parts/run_actions.tsx";
 import { StatusChip } from "../parts/status.tsx";
 import { Hidden, Stack } from "../parts/text.tsx";
 import { canSkip, JobLink, ShortList, skipWait, WaitList } from "../parts/waits.tsx";
-import { linkTo } from "../route.ts";
+import { linkTo, queryOf, useRoute } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
 import { RunView } from "./run.tsx";
 
@@ -29,7 +29,8 @@ const END_TEXTS: Record<End, string> = {
 };
 
 export function JobPage({ queue, id }: { readonly queue: string; readonly id: string }): JSX.Element {
-  const { data: job, error } = usePolled<Job>(queuePath(queue, "jobs", id));
+  const query = queryOf(ownQuery({ state: useRoute().query.get("state") ?? "" }));
+  const { data: job, error } = usePolled<Job>(queuePath(queue, "jobs", id) + query);
   const [isCancelled, setCancelled] = useState(false);
   const end = error?.code !== "unknown-job" ? undefined : isCancelled ? "cancelled" : "gone";
   return (

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
@@ -12,7 +13,7 @@ import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { causeIn } from "../../../../root_cause.ts";
 import { useCanChange, useLacks } from "../access.ts";
 import { redrive, removeSome } from "../actions.tsx";
-import { queuePath, usePolled } from "../api.ts";
+import { ownQuery, queuePath, usePolled } from "../api.ts";
 import {
   attemptsText,
   clock,
@@ -252,7 +253,7 @@ export function JobLine({ queue, job }: { readonly queue: string; readonly job: 
   const { id, error, attempts, key, priority, bodyStart, waitCount = 0 } = job;
   const wait = job.waitingFor?.[0];
   return (
-    <a class="job" href={linkTo(["queues", queue, "jobs", id])}>
+    <a class="job" href={linkTo(["queues", queue, "jobs", id], ownQuery(job))}>
       <span class="what">
         {error !== undefined && <strong>{firstLine(withoutName(causeIn(error)))}</strong>}
         {wait !== undefined && (

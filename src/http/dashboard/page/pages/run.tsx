@@ -3,28 +3,31 @@
  *
  * @module
  */
+
 import type { JSX } from "preact";
 import { useCallback } from "preact/hooks";
 import { describeNotUndone } from "../../../../define/failed_job.ts";
 import { causeIn, withCause } from "../../../../root_cause.ts";
 import type { RunDetails } from "../../../../workflow/journal/details.ts";
-import { call, type Job, queuePath, usePolled } from "../api.ts";
+import { call, type Job, ownQuery, queuePath, usePolled } from "../api.ts";
 import { firstLine, visible, withoutName } from "../format.ts";
 import { failingCall, rowsOf } from "../journal_rows.ts";
 import { Body, Facts, Progress, Values } from "../parts/facts.tsx";
 import { JournalView } from "../parts/journal.tsx";
 import { Hidden, Stack } from "../parts/text.tsx";
 import { WaitList } from "../parts/waits.tsx";
+import { queryOf } from "../route.ts";
 
 const LARGE_POLL_MS = 15_000;
 
 /** Returns a run with its calls. A large journal is read apart: after a change, and rarely while it runs. */
-function useWhole({ queue, id, waitingFor }: Job, run: RunDetails): RunDetails {
+function useWhole({ queue, id, state, waitingFor }: Job, run: RunDetails): RunDetails {
   const read = useCallback(
     (path: string, signal: AbortSignal) => call<Job>("GET", path, undefined, signal),
     [run.status, JSON.stringify(waitingFor)],
   );
-  const path = run.calls ? undefined : `${queuePath(queue, "jobs", id)}?calls=true`;
+  const query = queryOf({ calls: true, ...ownQuery({ state }) });
+  const path = run.calls ? undefined : queuePath(queue, "jobs", id) + query;
   const { data, error } = usePolled(path, run.status === "running" ? LARGE_POLL_MS : Infinity, read);
   return run.calls
     ? run

@@ -3,11 +3,13 @@
  *
  * @module
  */
+
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import { useCanChange } from "../access.ts";
-import { type Job, queuePath, usePolled } from "../api.ts";
+import { type Job, ownQuery, queuePath, usePolled } from "../api.ts";
 import { duration, firstLine, fromNow, visible } from "../format.ts";
+import { queryOf } from "../route.ts";
 import { Tags } from "./status.tsx";
 import { Hidden, Json, jsonText, LongText } from "./text.tsx";
 import { JobLink } from "./waits.tsx";
@@ -79,9 +81,9 @@ export function Values({
 }
 
 /** The job's body. It is only asked for when somebody wants to see it. */
-export function Body({ queue, id }: Job): JSX.Element | null {
+export function Body({ queue, id, state }: Job): JSX.Element | null {
   const [isShown, setShown] = useState(false);
-  const path = `${queuePath(queue, "jobs", id)}?bodies=true`;
+  const path = queuePath(queue, "jobs", id) + queryOf({ bodies: true, ...ownQuery({ state }) });
   const { data, error } = usePolled<{ body?: string; bodyBase64?: string }>(
     isShown ? path : undefined,
     Infinity,

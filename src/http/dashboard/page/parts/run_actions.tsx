@@ -3,12 +3,14 @@
  *
  * @module
  */
+
 import type { JSX } from "preact";
 import type { JobDetails } from "../../../../producer/single_jobs.ts";
 import type { RunDetails } from "../../../../workflow/journal/details.ts";
 import { runNow } from "../actions.tsx";
-import { call, queuePath } from "../api.ts";
+import { call, ownQuery, queuePath } from "../api.ts";
 import { visible } from "../format.ts";
+import { queryOf } from "../route.ts";
 import { act, ask } from "./dialog.tsx";
 import { Icon, type IconName } from "./icon.tsx";
 
@@ -33,7 +35,8 @@ export function RunActions({
   run: { status, reason },
 }: RunProps): JSX.Element {
   const send = async (verb: string, from?: unknown): Promise<string> => {
-    await call("POST", queuePath(queue, "jobs", id, verb.toLowerCase()), from ? { from } : undefined);
+    const query = verb === "Delete" ? queryOf(ownQuery({ state })) : "";
+    await call("POST", queuePath(queue, "jobs", id, verb.toLowerCase()) + query, from ? { from } : undefined);
     return verb === "Delete" ? `${id} was deleted` : `Asked to ${verb.toLowerCase()} ${id}`;
   };
   const confirm = (verb: keyof typeof WARNINGS): void =>
