@@ -17,6 +17,9 @@ const WHOLE = -1;
 
 const LEVELS = { high: 0, normal: 1, low: 2 } as const;
 
+/** See `PEEK`. */
+type StepReply = [string, string[], number, number, number, string | 0, string | 0];
+
 /**
  * Lists jobs. A step sees a limited number of jobs and a reply holds `maxBytes`, so this may take several
  * requests.
@@ -36,36 +39,51 @@ export async function peekJobs(
   const width = state === "delayed" ? 2 : 1;
   // Jobs move forward between two steps, as others are claimed or come due. So these read the last ones again.
   const rereads = isKey || (state === "delayed" && !search);
-  const found: string[] = [];
-  const listed = new Set<string>();
-  let reread = 0;
+  // By their records, so that a job counts once. A list that lost its repeats later would look like the end.
+  const found = new Map<string, string[]>();
+  /** The most jobs that the next step finds again. */
+  let repeats = 0;
+  /** The number of the last dead letter that was read. Others may delete any before it, so steps count from it. */
+  let reached = 0;
   let [skipped, stride, left, lastBytes, scale] = [0, 0, 1, 0, isKey ? KEY_SEARCH_SCALE : 1];
-  while (left > 0 && found.length < most * width) {
-    const missing = most - found.length / width + (isKey ? 0 : reread);
+  while (left > 0 && found.size < most) {
+    if (reached > 0) skipped = 0;
+    const missing = most - found.size + repeats;
     const listedBytes = kept === WHOLE ? maxBytes : MAX_READ_BYTES;
     const readBytes = Math.min(search ? scale * SEARCH.bytesPerStep : listedBytes, MAX_READ_BYTES);
     const argsOf = (before: number): string[] =>
-      [state, missing, skipped + before, readBytes, kept, newestFirst, wanted, isKey, before === 0].map(
-        String,
-      );
+      [
+        state,
+        missing,
+        skipped + before,
+        reached,
+        readBytes,
+        kept,
+        newestFirst,
+        wanted,
+        isKey,
+        before === 0,
+      ].map(String);
     const useful = search ? scale * SEARCH.steps : Math.ceil(missing / stride);
     // The steps share the reply, and their jobs may be somewhat larger than the last ones.
     const steps = stepsFor(left, stride, argsOf, Math.min(useful, (0.8 * maxBytes) / lastBytes, MAX_STEPS));
     for (const args of steps) args.push(String(Math.floor(maxBytes / steps.length)));
     for (const reply of await run.all(PEEK, steps)) {
-      const [, records, seen, unseen, bytes] = reply as [string, string[], number, number, number];
+      const [, records, seen, unseen, bytes, lastSkipped, lastSeen] = reply as StepReply;
+      // Dead letters have left since the step before, so this one began too far back.
+      if (Number(lastSkipped) > reached) break;
       for (let at = 0; at < records.length; at += width)
-        if (width === 1 || listed.size < listed.add(records[at] as string).size)
-          found.push(...records.slice(at, at + width));
+        found.set(records[at] as string, records.slice(at, at + width));
       const passed = Math.ceil(seen * (rereads ? 0.9 : 1));
-      reread = seen - passed;
+      repeats = Math.min(seen - passed, records.length / width);
+      reached = Math.max(reached, Number(lastSeen));
       const isAsPlanned = passed === stride;
       [skipped, stride, left, lastBytes] = [skipped + passed, passed, unseen, bytes];
       if (!isAsPlanned) break;
     }
     if (options.inFewRequests) scale *= 2;
   }
-  return readPeeked(state, found.slice(0, most * width));
+  return readPeeked(state, [...found.values()].slice(0, most).flat());
 }
 
 /** Returns the jobs that a script found, in the order in which they would be claimed. */
@@ -90,8 +108,7 @@ export function readPeeked(state: JobState, found: readonly string[]): PeekedJob
       return jobs;
     }
     case "dead":
-      // A new one moves the others, so two requests may have found the same.
-      return [...new Set(found)].map((text) => {
+      return found.map((text) => {
         const { at, reason = "", record } = readEnded(text);
         return { ...peekedJob(state, record), error: reason, diedAt: at };
       });

@@ -21,14 +21,15 @@ const MAX_SEEN = { keys: 3_000, errors: 500, others: 1_000 } as const;
 const MAX_SORTED = 500;
 
 /**
- * Arguments: generation; state; limit; how many jobs to skip; the most bytes to read, roughly; the bytes to
- * keep of each stored body, or -1 for all; `true` for the newest dead letters first; the text to search for in
- * lower case, as JSON; `true` if that is a key; `true` if the first job may exceed the reply; the most bytes
- * of the reply.
+ * Arguments: generation; state; limit; how many jobs to skip; the number of the dead letter to count them
+ * from, or 0; the most bytes to read, roughly; the bytes to keep of each stored body, or -1 for all; `true` for
+ * the newest dead letters first; the text to search for in lower case, as JSON; `true` if that is a key; `true`
+ * if the first job may exceed the reply; the most bytes of the reply.
  *
- * Reply: `ok`, the records, how many jobs were seen, how many are left, and the bytes of the records. If a
- * step ends for its bytes, it reports only one job as left. A delayed job is followed by its
- * due time. A dead or finished one begins with a line of its time and its error or result.
+ * Reply: `ok`, the records, how many jobs were seen, how many are left, and the bytes of the records. Then,
+ * for the oldest dead letters first, the numbers of the last skipped one and the last seen one, or else 0. If
+ * a step ends for its bytes, it reports only one job as left. A delayed job is followed by its due time. A
+ * dead or finished one begins with a line of its time and its error or result.
  *
  * Jobs appear in the order of the next claims: jobs that have come due follow the ready ones of their level,
  * and jobs that wait for their key come last. Bodies in the inbox and in the source are turned into jobs
@@ -38,7 +39,8 @@ const MAX_SORTED = 500;
 export const PEEK = script(
   [ARRIVALS, APPENDED],
   lua`
-local where, limit, skip, most_bytes = arg(), tonumber(arg()), tonumber(arg()), tonumber(arg())
+local where, limit, skip, after = arg(), tonumber(arg()), tonumber(arg()), arg()
+local most_bytes = tonumber(arg())
 local body_bytes, newest, wanted_json = tonumber(arg()), arg() == 'true', arg()
 local wanted = cjson.decode(wanted_json)
 local searches = wanted ~= ''
@@ -46,6 +48,7 @@ local is_key, shows_one, reply_bytes = arg() == 'true', arg() == 'true', tonumbe
 local most_seen = is_key and where ~= 'done' and ${MAX_SEEN.keys} or
   where == 'dead' and searches and ${MAX_SEEN.errors} or ${MAX_SEEN.others}
 local page = {found = {}, to_skip = skip, shown = 0, seen = 0, bytes = 0, sent = 0, left = 0}
+local last_skipped, last_seen = 0, 0
 
 local function record_start(text)
   return (where == 'dead' or where == 'done') and (contains(text, '\n') or 0) + 1 or 1
@@ -151,7 +154,7 @@ if where == 'ready' then
     local after = before and call('LLEN', ready(1))
     -- The next step moves more.
     if after and after >= before + most and after < math.min(limit, ${MAX_ARRIVALS.all}) then
-      return {'ok', {}, 0, 1, 0}
+      return {'ok', {}, 0, 1, 0, 0, 0}
     end
   end
   local sorted = math.min(skip + limit, ${MAX_SORTED}, fitting(math.huge))
@@ -175,11 +178,21 @@ elseif where == 'done' then
     return {call('GET', PREFIX .. 'done:' .. call('ZRANGE', DONE, -at - 1, -at - 1)[1])}
   end)
 else
-  look(call('ZCARD', DEAD_ORDER), function(at, n)
+  local count = call('ZCARD', DEAD_ORDER)
+  local first = math.min(count, skip + (after == '0' and 0 or call('ZCOUNT', DEAD_ORDER, '-inf', after)))
+  local numbers = {}
+  page.to_skip = first
+  look(count, function(at, n)
     local fields = call('ZRANGE', DEAD_ORDER, at, at + n - 1, unpack(newest and {'REV'} or {}))
+    for i, field in ipairs(fields) do numbers[at - first + i] = field end
     return read_many('HMGET', DEAD, fields)
   end)
+  if not newest then
+    last_skipped = skip > 0 and first > 0 and call('ZRANGE', DEAD_ORDER, first - 1, first - 1)[1] or 0
+    last_seen = numbers[page.seen] or 0
+  end
 end
-return {'ok', page.found, page.seen, page.seen < most_seen and math.min(page.left, 1) or page.left, page.sent}
+local left = page.seen < most_seen and math.min(page.left, 1) or page.left
+return {'ok', page.found, page.seen, left, page.sent, last_skipped, last_seen}
 `,
 );
