@@ -409,7 +409,10 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     dueUpTo: seqs("eddy_delayed", "state = 'delayed' AND due_at <= ? AND seq <= ?", "due_at, seq"),
     delayedUpTo: seqs("eddy_delayed", "state = 'delayed' AND due_at > ? AND seq <= ?", "due_at, seq"),
     deadUpTo: seqs("eddy_dead", "state = 'dead' AND seq <= ?"),
-    deadNamed: seqs("eddy_dead", "state = 'dead' AND seq <= ? AND id IN (SELECT value FROM json_each(?))"),
+    deadNamed: seqs(
+      "eddy_dead_ids",
+      "state = 'dead' AND seq <= ? AND id IN (SELECT value FROM json_each(?))",
+    ),
     revive: updateJob(
       `UPDATE eddy_jobs SET ${APPEND}, attempts = 0, suspect = 0, error = NULL, died_at = NULL
         WHERE seq = ? RETURNING ${BYTES}, key, turn, headers`,
