@@ -334,12 +334,21 @@ create or replace function eddy.redrive(_name text, _args jsonb, out reply text)
 language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
-  _places bigint[] := array(
-    select place from eddy.jobs where queue = _queue.n and state = 'dead' and place < (_args->>'line')::bigint
-      and (_args->'ids' is null or _args->'ids' ? id)
-    order by place limit (_args->>'most')::int for update skip locked
-  );
+  _line bigint := _args->>'line';
+  _most int := _args->>'most';
+  _places bigint[];
 begin
+  if _args ? 'ids' then
+    -- The offset and state_of keep the planner from reading all dead letters.
+    _places := array(select place from jsonb_array_elements_text(_args->'ids') i,
+      lateral (select place from eddy.with_id(_queue.n, i) where place < _line offset 0) j);
+    _places := array(select place from eddy.jobs
+      where place = any (_places) and queue = _queue.n and eddy.state_of(jobs, 0) = 'dead'
+      order by place limit _most for update skip locked);
+  else
+    _places := array(select place from eddy.jobs where queue = _queue.n and state = 'dead' and place < _line
+      order by place limit _most for update skip locked);
+  end if;
   if _places <> '{}' then perform eddy.revive(_queue, _places, eddy.clock()); end if;
   reply := cardinality(_places);
 end $$;
