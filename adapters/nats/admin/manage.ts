@@ -18,7 +18,7 @@ import { pull } from "../delivery/pull.ts";
 import { countLines } from "../keys/line.ts";
 import { readLine } from "../keys/read_line.ts";
 import { countStopping } from "../keys/stopping.ts";
-import { type Envelope, HEADER, readEnvelope, toNats } from "../messages/envelope.ts";
+import { HEADER, readEnvelope, toNats } from "../messages/envelope.ts";
 import { identifyStored } from "../messages/identity.ts";
 import type { PulledJob } from "../messages/pulled_job.ts";
 import { hasTurn, readyCopy } from "../messages/ready_copy.ts";
@@ -31,6 +31,7 @@ import { walk } from "../streams/walk.ts";
 import { clearJobs } from "../tracking/clearing.ts";
 import { type JobRecord, jobRecordKey } from "../tracking/record.ts";
 import type { Tracking } from "../tracking/tracking.ts";
+import { DeadLetterIds, deadLetters } from "./dead_letters.ts";
 import { peeked, withRecord } from "./peek.ts";
 
 /** The number of messages that are requested or removed at a time. */
@@ -67,6 +68,7 @@ type Matches = (job: PeekedJob) => boolean;
 export class Admin {
   readonly #queue: NatsQueueState;
   readonly #tracking: Tracking;
+  readonly #deadIds = new DeadLetterIds();
 
   constructor(tracking: Tracking) {
     this.#tracking = tracking;
@@ -144,7 +146,7 @@ export class Admin {
   ): Promise<PeekedJob[]> {
     if (!(limit >= 1)) return [];
     const most = Math.floor(limit);
-    const matches = searchFor(search);
+    const matches: Matches = isKey && search ? ({ key }) => key === search : searchFor(search);
     if (state === "done")
       return this.#tracking.results.peek(await this.#queue.api("peek", timeoutMs), most, matches);
     if (state === "dead") return this.#peekDead(most, matches, { newestFirst, withBodies }, timeoutMs);
@@ -212,10 +214,9 @@ export class Admin {
     const session = await queue.link.session("redrive", timeoutMs);
     const api = new JetStreamApi(session, "redrive", timeoutMs);
     let moved = 0;
-    for await (const page of deadLetters(api, names.dead)) {
-      const chosen = page
-        .filter((one) => wanted === undefined || wanted.has(idOf(one, readEnvelope(one.headers))))
-        .slice(0, Math.floor(options.limit) - moved);
+    const pages = wanted ? this.#deadIds.find(api, names.dead, wanted) : deadLetters(api, names.dead);
+    for await (const page of pages) {
+      const chosen = page.slice(0, Math.floor(options.limit) - moved);
       const woken = await allEnded(this.#tracking.records.wake(api, chosen.filter(hasTurn)));
       moved += woken.filter(Boolean).length;
       const plain = chosen.filter((one) => !hasTurn(one));
@@ -358,17 +359,21 @@ export class Admin {
     limit: number,
   ): Promise<PeekedJob[]> {
     const { store, names } = this.#queue;
-    const jobs = messages.map((stored) => ({ stored, job: peeked(this.#queue, stored, state) }));
-    const showing = jobs
-      .filter(({ job }) => matches(job))
-      .slice(0, limit)
-      .map(async ({ stored, job }) => {
+    const left = messages
+      .map((stored) => ({ stored, job: peeked(this.#queue, stored, state) }))
+      .filter(({ job }) => matches(job));
+    const shown: PeekedJob[] = [];
+    // A cancelled job must not shorten the list, because callers take a short one for the end.
+    while (left.length > 0 && shown.length < limit) {
+      const showing = left.splice(0, limit - shown.length).map(async ({ stored, job }) => {
         if (state !== "held" && !hasTurn(stored)) return job;
         const key = jobRecordKey(identifyStored(names, stored));
         const record = (await store.ifPermitted(api, () => store.read<JobRecord>(api, key)))?.value;
         return record?.key !== undefined && record.state === "cancelled" ? [] : withRecord(job, record);
       });
-    return (await Promise.all(showing)).flat();
+      shown.push(...(await Promise.all(showing)).flat());
+    }
+    return shown;
   }
 
   /**
@@ -442,28 +447,4 @@ async function withUnseenJobs(standing: Standing): Promise<Standing> {
 /** Returns the sequence after all messages that a consumer has delivered. */
 function firstNew(info: ConsumerInfo | undefined): number {
   return (info?.delivered.stream_seq ?? 0) + 1;
-}
-
-function idOf(one: StoredMessage, envelope: Envelope): string {
-  return envelope.id ?? `seq:${one.sequence}`;
-}
-
-/** Yields all dead letters, oldest or newest first, page by page. */
-export async function* deadLetters(
-  api: JetStreamApi,
-  stream: string,
-  newestFirst = false,
-): AsyncGenerator<StoredMessage[]> {
-  const { state } = await api.streamInfo(stream);
-  const first = Math.max(1, state.first_seq);
-  for (let from = first; from <= state.last_seq; from += AT_ONCE) {
-    const count = Math.min(AT_ONCE, state.last_seq - from + 1);
-    const stored = await api.get(
-      stream,
-      Array.from({ length: count }, (_, at) => ({
-        seq: newestFirst ? state.last_seq + first - from - at : from + at,
-      })),
-    );
-    yield stored.filter((one) => one !== undefined);
-  }
 }

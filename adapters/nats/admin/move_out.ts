@@ -30,7 +30,7 @@ import {
   withMessage,
 } from "../tracking/record.ts";
 import type { JobRecords } from "../tracking/record_store.ts";
-import { deadLetters } from "./manage.ts";
+import { deadLetters } from "./dead_letters.ts";
 import { peeked } from "./peek.ts";
 
 /** How long a claim waits for jobs that the consumer has not seen yet, in milliseconds. */

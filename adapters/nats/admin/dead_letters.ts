@@ -1,0 +1,74 @@
+/**
+ * Reads the stream of the dead letters. It has one subject, so each sequence takes a request.
+ *
+ * @module
+ */
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import type { NatsSession } from "../connection/session.ts";
+import { readEnvelope } from "../messages/envelope.ts";
+
+/** The number of sequences in a page. */
+const PAGE = 256;
+/** With so many remembered sequences, the next search forgets them. */
+const MAX_REMEMBERED = 200_000;
+
+/** Yields all dead letters, oldest or newest first, page by page. */
+export async function* deadLetters(
+  api: JetStreamApi,
+  stream: string,
+  newestFirst = false,
+): AsyncGenerator<StoredMessage[]> {
+  const { state } = await api.streamInfo(stream);
+  for (const page of pagesOf(state, newestFirst)) yield await read(api, stream, page);
+}
+
+/** Finds dead letters by their ids. A redrive by key takes many calls, which read the others only once. */
+export class DeadLetterIds {
+  /** The id at each sequence that was read. Undefined where no message is. */
+  readonly #ids = new Map<number, string | undefined>();
+  /** A sequence can get another message if the server restarts, or if the stream is created again. */
+  #readFrom: { readonly session: NatsSession; readonly created: string } | undefined;
+
+  /** Yields the dead letters with these ids, oldest first, page by page. */
+  async *find(
+    api: JetStreamApi,
+    stream: string,
+    wanted: ReadonlySet<string>,
+  ): AsyncGenerator<StoredMessage[]> {
+    const { state, created } = await api.streamInfo(stream);
+    const ids = this.#ids;
+    const isCurrent = this.#readFrom?.session === api.session && this.#readFrom.created === created;
+    if (!isCurrent || ids.size >= MAX_REMEMBERED) ids.clear();
+    this.#readFrom = { session: api.session, created };
+    const isWanted = (seq: number): boolean => wanted.has(ids.get(seq) as string);
+    for (const page of pagesOf(state, false)) {
+      const unsure = page.filter((seq) => !ids.has(seq) || isWanted(seq));
+      if (unsure.length === 0) continue;
+      const stored = await read(api, stream, unsure);
+      for (const seq of unsure) ids.set(seq, undefined);
+      for (const one of stored) ids.set(one.sequence, idOf(one));
+      yield stored.filter((one) => wanted.has(idOf(one)));
+    }
+  }
+}
+
+function* pagesOf(state: { first_seq: number; last_seq: number }, newestFirst: boolean): Generator<number[]> {
+  const [first, last] = [Math.max(1, state.first_seq), state.last_seq];
+  for (let from = first; from <= last; from += PAGE)
+    yield Array.from({ length: Math.min(PAGE, last - from + 1) }, (_, at) =>
+      newestFirst ? last + first - from - at : from + at,
+    );
+}
+
+async function read(
+  api: JetStreamApi,
+  stream: string,
+  sequences: readonly number[],
+): Promise<StoredMessage[]> {
+  const queries = sequences.map((seq) => ({ seq }));
+  return (await api.get(stream, queries)).filter((one) => one !== undefined);
+}
+
+function idOf({ headers, sequence }: StoredMessage): string {
+  return readEnvelope(headers).id ?? `seq:${sequence}`;
+}
