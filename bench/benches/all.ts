@@ -10,6 +10,7 @@ import { chat } from "./chat.ts";
 import { cold } from "./cold.ts";
 import { core } from "./core.ts";
 import { cost } from "./cost.ts";
+import { deadLetters } from "./dead_letters.ts";
 import { depth } from "./depth.ts";
 import { edge } from "./edge.ts";
 import { endurance } from "./endurance.ts";
@@ -51,6 +52,7 @@ export const BENCHES: readonly Bench[] = [
   depth,
   capacity,
   list,
+  deadLetters,
   growth,
   journals,
   wakes,

@@ -12,21 +12,23 @@ import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { allGroups, cancelGroup } from "../job/groups/lookup.ts";
 import { type BulkAction, type BulkPage, isStop, type RunFilter } from "../job/list/types.ts";
 import { isRun, readSaved } from "../job/saved.ts";
-import { storedId } from "../names.ts";
+import { shownId, storedId } from "../names.ts";
+import { hashOf } from "../util/hash.ts";
 import { Cancellation } from "../workflow/cancellation.ts";
 import { actOnRuns } from "../workflow/list/bulk_actions.ts";
 import type { PageRequest } from "../workflow/list/list.ts";
 import { changeJobs, HAS_CANCEL, SHARES_ID } from "./bulk_changes.ts";
-import { firstJobs } from "./job_pages.ts";
+import { firstJobs, identityOf } from "./job_pages.ts";
 import { able, JOB_STATES } from "./queue_control.ts";
 import { STOP_STATE, stopPage } from "./stop.ts";
 
 const CURSOR_HELP = "the cursor of an earlier page";
 /**
  * A place in the list of runs, or `QUEUE.SEARCH.TIME` in the backlogs. A search of dead letters notes when
- * the newest one died. A stop adds its own state.
+ * the newest one died. Refused jobs stay at the front, and `-COUNT-MARK` leads past them. A stop adds its own
+ * state.
  */
-const PLACE = "[\\da-z]{13,30}|[\\w.:-]+\\.\\d\\.\\d*";
+const PLACE = "[\\da-z]{13,30}|[\\w.:-]+\\.\\d\\.\\d*(-\\d{1,9}-\\w+)?";
 export const BULK_CURSOR = v.optional(
   v.pipe(
     v.string(CURSOR_HELP),
@@ -48,11 +50,19 @@ const SEARCHES: Partial<Record<BulkAction, readonly JobState[]>> = {
  */
 type BulkScope = "runs" | "all" | "named";
 
+interface BulkPageRequest extends PageRequest {
+  /**
+   * The limit for plain dead letters. Default `limit`. Each page reads those of other keys before it again, so
+   * a caller that can wait takes large pages.
+   */
+  readonly deadLimit?: number;
+}
+
 export async function actOnPage(
   given: readonly ControlTarget[],
   action: BulkAction,
   filter: RunFilter,
-  page: PageRequest,
+  page: BulkPageRequest,
   scope: BulkScope,
 ): Promise<BulkPage> {
   const states = scope === "runs" ? [] : searchedStates(action, filter);
@@ -87,42 +97,50 @@ interface Search {
   readonly heldSince: number | undefined;
 }
 
-async function searchPage(search: Search, page: PageRequest): Promise<BulkPage> {
+async function searchPage(search: Search, page: BulkPageRequest): Promise<BulkPage> {
   const { targets, action, filter, states, cancellation } = search;
   // Some runs are not listed before they begin, so a cancel searches the backlogs of workflows too.
   const searched = targets.filter(
     ({ broker, isWorkflow }) => states[0] && (action === "cancel" || !isWorkflow) && supports(broker, "keys"),
   );
-  const cursorAt = (index: number, step = 0, diedBy = 0): Pick<BulkPage, "cursor"> =>
-    searched[index] ? { cursor: `${searched[index].queue.name}.${step}.${diedBy}` } : {};
-  const [, name, ...numbers] = /^(.+)\.(\d)\.(\d*)$/.exec(page.cursor ?? "") ?? [];
-  const [step, noted = 0] = numbers.map(Number);
+  const cursorAt = (index: number, step = 0, within = "0"): Pick<BulkPage, "cursor"> =>
+    searched[index] ? { cursor: `${searched[index].queue.name}.${step}.${within}` } : {};
+  const [, name, digit, within = ""] = /^(.+)\.(\d)\.([\w-]*)$/.exec(page.cursor ?? "") ?? [];
   if (page.cursor?.includes("~")) throw foreignCursor();
-  if (step === undefined) {
+  if (digit === undefined) {
     const ofRuns = await actOnRuns(targets, action, filter, page, cancellation);
     cancellation.isUnsure = ofRuns.changed + ofRuns.refused.length > 0;
     return { ...cursorAt(0), ...ofRuns, ...(cancellation.isRepeat && { refused: [] }) };
   }
 
+  const step = Number(digit);
   const index = searched.findIndex(({ queue }) => queue.name === name);
   const [target, state] = [searched[index], states[step]];
   if (target === undefined || state === undefined) throw foreignCursor();
-  // A job that fails again meanwhile is not redriven twice.
-  const diedBy = state === "dead" ? noted || (await lastDeath(target)) : 0;
-  const limit = Math.ceil(Math.min(page.limit, target.platform.limits.requests / 4));
+  const [noted, count = 0, mark] = within.split("-");
+  const wanted = (state === "dead" && page.deadLimit) || page.limit;
+  const limit = Number(count) + Math.ceil(Math.min(wanted, target.platform.limits.requests / 4));
   let ofGroups = 0;
   // Before any backlog, which the jobs of groups may join meanwhile.
   if (action === "cancel" && index + step === 0 && state === "delayed")
     for (const one of searched) ofGroups += await cancelWhenDone(one, searched, filter);
-  const jobs = await findFirst(search, target, state, limit, diedBy);
-  const found = jobs.length;
-  const { changed, refused } = await changeJobs(target, action, jobs, cancellation);
-  const staying = refused.filter(({ reason }) => reason === SHARES_ID || reason === HAS_CANCEL).length;
-  const hasMore = found === limit && found > staying;
+  const found = await findFirst(search, target, state, limit, Number(noted) || Infinity);
+  const hasMore = found.length === limit;
+  // A job that fails again meanwhile is not redriven twice.
+  const diedBy = Number(noted) || (hasMore && state === "dead" ? await lastDeath(target, found) : 0);
+  // If one of the refused jobs has left, all are tried again, so that no other job is passed over.
+  const passed = markOf(found.slice(0, Number(count))) === mark ? Number(count) : 0;
+  const { changed, refused } = await changeJobs(target, action, found.slice(passed), cancellation);
+  const stayingIds = new Set(
+    refused.flatMap(({ id, reason }) => (reason === SHARES_ID || reason === HAS_CANCEL ? id : [])),
+  );
+  const staying = found.filter(({ id }, at) => at < passed || stayingIds.has(shownId(id)));
   // The last two steps find only the jobs that a worker has claimed.
-  cancellation.isUnsure ||= refused.length > 0 || (found > 0 && step >= states.length - 2);
-  const next = hasMore ? step : step + 1;
-  const cursor = next < states.length ? cursorAt(index, next, diedBy) : cursorAt(index + 1);
+  cancellation.isUnsure ||= refused.length > 0 || (found.length > 0 && step >= states.length - 2);
+  const nextSearch = step + 1 < states.length ? cursorAt(index, step + 1) : cursorAt(index + 1);
+  const cursor = hasMore
+    ? cursorAt(index, step, `${diedBy}-${staying.length}-${markOf(staying)}`)
+    : nextSearch;
   const lasting = refused.filter(({ reason }) => !cancellation.isRepeat || reason === SHARES_ID);
   return { changed: changed + ofGroups, refused: lasting, ...cursor };
 }
@@ -188,7 +206,12 @@ export function searchedStates(
     : [...new Set(all)].filter((one) => one === Reflect.get(JOB_STATES, String(state)));
 }
 
-async function lastDeath(target: ControlTarget): Promise<number> {
-  const [newest] = await able(target, "peek").peek("dead", 1, { withBodies: false, newestFirst: true });
-  return Math.ceil(newest?.diedAt ?? 0);
+/** Dead letters of two workers can be stored in another order than they died. So the found ones count too. */
+async function lastDeath(target: ControlTarget, found: readonly PeekedJob[]): Promise<number> {
+  const newest = await able(target, "peek").peek("dead", 1, { withBodies: false, newestFirst: true });
+  return Math.ceil([...found, ...newest].reduce((last, { diedAt = 0 }) => Math.max(last, diedAt), 0));
+}
+
+function markOf(jobs: readonly PeekedJob[]): string {
+  return hashOf(jobs.map(identityOf).join(" "));
 }

@@ -11,7 +11,7 @@ import { isRun } from "../job/saved.ts";
 import { shownId } from "../names.ts";
 import { type Cancellation, progressOf } from "../workflow/cancellation.ts";
 import { cancelJob } from "../workflow/control.ts";
-import { MAX_DEPTH } from "./job_pages.ts";
+import { maxListed } from "./job_pages.ts";
 import { able } from "./queue_control.ts";
 
 export const SHARES_ID = "a job of another key has the same id";
@@ -22,6 +22,8 @@ const IS_GONE = "it is gone";
 const MAX_AT_ONCE = 20;
 /** A group has at most one job for so many of an invocation's requests. It may run out of them halfway. */
 const REQUESTS_PER_MEMBER = 10;
+/** The most jobs in one call of `redrive`. Redis keeps the order of the dead letters only for so many ids. */
+const MAX_REDRIVEN_AT_ONCE = 1_000;
 /** Listing this many dead letters takes about as long as redriving one by itself. */
 const LISTED_PER_JOB = 128;
 
@@ -59,7 +61,9 @@ async function redriveInOrder(target: ControlTarget, jobs: readonly PeekedJob[])
   const isSafe = ({ id }: PeekedJob): boolean => safeIds.has(id);
   const refused: BulkRefusal[] = [];
   let changed = 0;
-  for (const some of splitWhere(jobs, (job, [first = job]) => isSafe(job) !== isSafe(first))) {
+  const beginsCall = (job: PeekedJob, call: readonly PeekedJob[]): boolean =>
+    call.length >= MAX_REDRIVEN_AT_ONCE || isSafe(job) !== isSafe(call[0] ?? job);
+  for (const some of splitWhere(jobs, beginsCall)) {
     if (some.every(isSafe)) {
       changed += await redrive(some);
       continue;
@@ -84,8 +88,8 @@ async function unsharedIds(target: ControlTarget, jobs: readonly PeekedJob[]): P
   // Fewer jobs take fewer requests one by one.
   if (jobs.length < 4) return new Set();
   const own = [...Map.groupBy(jobs, ({ id }) => id)];
-  const most = Math.min(MAX_DEPTH, jobs.length * LISTED_PER_JOB);
-  for (let asked = 2 * jobs.length; ; asked = Math.min(8 * asked, most)) {
+  const most = Math.min(maxListed(target), jobs.length * LISTED_PER_JOB);
+  for (let asked = Math.min(2 * jobs.length, most); ; asked = Math.min(8 * asked, most)) {
     const front = await able(target, "peek").peek("dead", asked, { withBodies: false });
     const listed = Map.groupBy(front, ({ id }) => id);
     const mayGoOn = front.length >= asked && asked < most;

@@ -17,6 +17,11 @@ import { able } from "./queue_control.ts";
 /** Each page reads those before it too, so pages end after this many jobs. */
 export const MAX_DEPTH = 10_000;
 
+/** Returns the most jobs that a call on many jobs lists. A platform with limits has little memory too. */
+export function maxListed({ platform }: ControlTarget): number {
+  return Number.isFinite(platform.limits.requests) ? MAX_DEPTH : 100_000;
+}
+
 const CURSOR_HELP = "the cursor of an earlier page";
 export const PAGE_CURSOR = v.optional(
   v.pipe(v.string(CURSOR_HELP), v.regex(/^(\d{1,5}-\w+)?$/, CURSOR_HELP)),
@@ -77,6 +82,6 @@ export async function firstJobs(
 }
 
 /** A job that has run and come back has another place, so it counts as another one. */
-function identityOf({ id, enqueuedAt, attempts, dueAt, diedAt }: PeekedJob): string {
+export function identityOf({ id, enqueuedAt, attempts, dueAt, diedAt }: PeekedJob): string {
   return [id, enqueuedAt, attempts, dueAt, diedAt].join();
 }

@@ -20,6 +20,7 @@ import {
 import { callable, invalid, oneOf, options, validate, validateValue, whole } from "../util/validate.ts";
 import { CURSOR, FILTER, hasNoRuns, listRuns } from "../workflow/list/list.ts";
 import { actOnPage, BULK_CURSOR } from "./bulk.ts";
+import { MAX_DEPTH } from "./job_pages.ts";
 
 /** Selects runs. A run must match all fields, and texts must be equal. */
 export interface RunQuery extends Omit<RunFilter, "queue" | "state" | "since" | "until"> {
@@ -89,7 +90,8 @@ export async function actOnAll(
   const targets = await open(queue && [queue].flat());
   let all: BulkResult = { changed: 0, refused: [] };
   do {
-    const page = await actOnPage(targets, action, filter, { limit: 200, cursor }, queue ? "named" : "all");
+    const request = { limit: 200, deadLimit: MAX_DEPTH, cursor };
+    const page = await actOnPage(targets, action, filter, request, queue ? "named" : "all");
     all = withPage(all, page);
     cursor = page.cursor;
     onProgress?.({ ...all, cursor });

@@ -19,6 +19,7 @@ import { newest } from "../../../src/job/shared_ids.ts";
 import { storedId } from "../../../src/names.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { actOnPage } from "../../../src/producer/bulk.ts";
+import { MAX_DEPTH } from "../../../src/producer/job_pages.ts";
 import { peekJobs } from "../../../src/producer/peek.ts";
 import { troubledRuns } from "../../../src/producer/problems.ts";
 import { Producer } from "../../../src/producer/producer.ts";
@@ -93,7 +94,7 @@ export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, pla
             targets,
             action,
             filter,
-            { limit: RUNS_PER_ACTION, cursor },
+            { limit: RUNS_PER_ACTION, deadLimit: MAX_DEPTH, cursor },
             endsKey(action, filter) ? "all" : "runs",
           ),
       };
