@@ -18,11 +18,11 @@ import { endDelays } from "../workflow/control.ts";
 import { entriesOf } from "../workflow/journal/details.ts";
 import { Journal } from "../workflow/journal/journal.ts";
 import { forAll } from "./bulk_changes.ts";
-import { firstJobs, MAX_DEPTH } from "./job_pages.ts";
+import { firstJobs, maxListed } from "./job_pages.ts";
 import { waitsForRetry } from "./shown_job.ts";
 
-/** The most delayed jobs that are read, earliest first. A platform with limits reads `MAX_DEPTH`. */
-const MAX_READ = 100_000;
+/** If one of this many jobs at the end of a full list is a retry, more may follow. */
+const LIST_END = 50;
 /** The most jobs whose calls are in flight together. */
 const MAX_AT_ONCE = 50;
 /** What a job is assumed to cost before the first ones have shown it. */
@@ -35,6 +35,7 @@ const SOON_MS = 1_000;
 const SHARES_ID = "another job has the same id";
 const SLEEPS = "it also sleeps or waits, and that would end too";
 const TOO_SOON = "its key's rate may not allow an earlier start";
+const NO_REQUESTS = "the invocation has no requests left for it. Use the dashboard or the command";
 
 const CURSOR_HELP = "the cursor of an earlier page";
 /** The time of the newest job at the first page, and the place of the last job that a page took. */
@@ -46,29 +47,41 @@ type Retried = boolean | string;
 
 /** Takes all retries that the invocation has requests for. */
 export async function retryQueue(target: ControlTarget): Promise<BulkResult> {
-  const { cursor, ...result } = await retryPage(target, "", Infinity);
-  return cursor === undefined ? result : { ...result, isIncomplete: true };
+  const { cursor, left, ...result } = await retryFrom(target, "", Infinity);
+  if (cursor === undefined) return result;
+  if (result.changed > 0) return { ...result, isIncomplete: true };
+  // A repeat would spend its requests on the same jobs.
+  return { ...result, refused: [...result.refused, ...left.map((job) => refusal(target, job, NO_REQUESTS))] };
 }
 
-export async function retryPage(
+export async function retryPage(target: ControlTarget, cursor = ""): Promise<BulkPage> {
+  const { left: _, ...page } = await retryFrom(target, cursor, PAGE_MS);
+  return page;
+}
+
+/** Returns a page, and the retries that it has not tried. */
+async function retryFrom(
   target: ControlTarget,
-  cursor = "",
-  forMs: number = PAGE_MS,
-): Promise<BulkPage> {
+  cursor: string,
+  forMs: number,
+): Promise<BulkPage & { readonly left: readonly PeekedJob[] }> {
   const { broker, queue, platform } = target;
   if (!offers(queue, "find") || !offers(queue, "runNow")) throw notSupported(broker, "retryNow", "");
   const lastRequest = broker.requests + 0.8 * platform.limits.requests;
-  const limit = Number.isFinite(lastRequest) ? MAX_DEPTH : MAX_READ;
+  const limit = maxListed(target);
   const delayed = await firstJobs(target, "delayed", { limit, withBodies: false });
   const byId = Map.groupBy(delayed, ({ id }) => id);
   const all = delayed
     .map((job) => ({ job, place: placeOf(job) }))
     .sort((a, b) => (a.place < b.place ? -1 : 1));
   const [, until = all.at(-1)?.place.slice(0, 15) ?? "", after = ""] = CURSOR.exec(cursor) ?? [];
-  const left = all.filter(
-    ({ job, place }) => place > after && place.slice(0, 15) <= until && waitsForRetry(job),
-  );
-  const rules = left.some(({ job }) => job.key !== undefined) ? await keyRulesOf(queue) : () => ({});
+  const left = all
+    .filter(({ job, place }) => place > after && place.slice(0, 15) <= until && waitsForRetry(job))
+    .map(({ job }) => job);
+  const rules = left.some(({ key }) => key !== undefined) ? await keyRulesOf(queue) : () => ({});
+  const listEnd = delayed.length === limit ? delayed.slice(-LIST_END) : [];
+  // A repeat sees further retries only if these make room for them.
+  const atEnd = new Set(listEnd.filter((job) => left.includes(job)));
 
   const endsAt = platform.wallNow() + forMs;
   const refused: BulkRefusal[] = [];
@@ -77,20 +90,30 @@ export async function retryPage(
     const before = broker.requests;
     const affordable = Math.floor((lastRequest - before) / perJob);
     const group = left.splice(0, Math.max(1, Math.min(MAX_AT_ONCE, affordable)));
-    const results = await forAll(group, async ({ job }) =>
+    const results = await forAll(group, async (job) =>
       byId.get(job.id)?.length === 1 ? retry(target, job, rules(job.key)) : SHARES_ID,
     );
-    for (const [at, { job }] of group.entries()) {
-      const reason = results[at];
-      if (typeof reason === "string") refused.push({ queue: queue.name, id: shownId(job.id), reason });
-      else changed += Number(reason);
+    for (const [at, job] of group.entries()) {
+      const result = results[at];
+      if (typeof result === "string") refused.push(refusal(target, job, result));
+      if (result === true) changed += 1;
+      else atEnd.delete(job);
     }
-    const page = { changed, refused, ...(delayed.length === limit && { isIncomplete: true as const }) };
+    const page = {
+      changed,
+      refused,
+      left,
+      ...(changed > 0 && atEnd.size > 0 && { isIncomplete: true as const }),
+    };
     if (left.length === 0) return page;
     if (broker.requests + REQUESTS_PER_JOB > lastRequest || platform.wallNow() >= endsAt)
-      return { ...page, cursor: `${until}-${group.at(-1)?.place}` };
+      return { ...page, cursor: `${until}-${placeOf(group.at(-1) as PeekedJob)}` };
     perJob = (broker.requests - before) / group.length;
   }
+}
+
+function refusal({ queue }: ControlTarget, { id }: PeekedJob, reason: string): BulkRefusal {
+  return { queue: queue.name, id: shownId(id), reason };
 }
 
 function placeOf({ enqueuedAt, id }: PeekedJob): string {

@@ -6,6 +6,9 @@ import { MemoryBroker } from "../../adapters/memory.ts";
 import { createJobs, PermanentError, queue } from "../../runtimes/app/mod.ts";
 import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import { createApp } from "../../src/http/mod.ts";
+import { allPages } from "../../src/job/list/types.ts";
+import { Producer } from "../../src/mod.ts";
+import { wrapBroker } from "../core/schedules/station.ts";
 import { eventually } from "../support/eventually.ts";
 import { sized } from "../support/sized.ts";
 import { STORES } from "../support/workflow_stores.ts";
@@ -238,5 +241,102 @@ describe.each(Object.keys(ALL))("%s", (name) => {
     expect(await app.jobs.retryNow(app.work)).toEqual({ changed: 5, refused: [] });
     await app.settle(0);
     expect(app.calls.sort()).toEqual([0, 1, 2, 3, 4]);
+  });
+});
+
+describe("beside more delayed jobs than it lists", () => {
+  /** Returns an app with retries that are due in an hour, and reminders that are due before or after them. */
+  async function crowded(connect, { retries, reminders, delay }) {
+    const work = queue("crowded").handle(fail, SLOW);
+    const jobs = createJobs({ queues: [work], broker: connect, log() {} });
+    await jobs.enqueueMany(work, Array(retries).fill({ body: 0 }));
+    while ((await jobs.counts(work)).delayed < retries) await jobs.drain({ budget: { maxWaitMs: 0 } });
+    for (let left = reminders; left > 0; left -= 1_000)
+      await jobs.enqueueMany(work, Array(Math.min(left, 1_000)).fill({ body: 0, delay }));
+    return { jobs, work, [Symbol.asyncDispose]: () => jobs.close() };
+  }
+
+  /** Returns `retryNow` and its route as a Worker has them, where each call of the broker is a request. */
+  function inWorker(store, { jobs, work }, requests = 10_000) {
+    const real = bunPlatform();
+    const platform = { ...real, limits: { ...real.limits, requests } };
+    const invoke = async (use) => {
+      let count = 0;
+      const counted = (one) =>
+        wrapQueue(
+          one,
+          () => ({}),
+          (_, call) => (count++, call()),
+        );
+      const broker = Object.defineProperty(wrapBroker(store.connect(), counted), "requests", {
+        get: () => count,
+      });
+      return await use(broker).finally(() => broker.close());
+    };
+    const page = (cursor) =>
+      invoke(async (broker) => {
+        const api = createApp({ broker, platform, definition: jobs.worker(), requireToken: false });
+        const init = {
+          method: "POST",
+          body: JSON.stringify({ cursor }),
+          headers: { "content-type": "application/json" },
+        };
+        return (await api.request(`/v1/queues/${work.name}/retry-now`, init)).json();
+      });
+    return {
+      call: () => invoke((broker) => new Producer({ broker, platform }).retryNow(work)),
+      route: () => allPages(page),
+    };
+  }
+
+  test.each(sized(["memory"], Object.keys(ALL)))(
+    "one call runs three retries and is complete: %s",
+    async (name) => {
+      const store = await ALL[name]();
+      await using _ = { [Symbol.asyncDispose]: () => store.stop() };
+      await using app = await crowded(() => store.connect(), { retries: 3, reminders: 100_000, delay: "7d" });
+      expect(await app.jobs.retryNow(app.work)).toEqual({ changed: 3, refused: [] });
+      expect(await app.jobs.counts(app.work)).toMatchObject({ ready: 3, delayed: 100_000 });
+    },
+    600_000,
+  );
+
+  test.each(["call", "route"])("the %s is complete beside 10,000 reminders in a Worker", async (way) => {
+    const store = ALL.memory();
+    await using app = await crowded(store.connect, { retries: 3, reminders: 10_000, delay: "7d" });
+    const retryNow = inWorker(store, app)[way];
+    expect([await retryNow(), await retryNow()]).toEqual([3, 0].map((changed) => ({ changed, refused: [] })));
+  });
+
+  test.each(["call", "route"])("the %s is incomplete while a repeat gets further", async (way) => {
+    const store = ALL.memory();
+    await using app = await crowded(store.connect, { retries: 150, reminders: 9_900, delay: "30m" });
+    const retryNow = inWorker(store, app)[way];
+    expect(await retryNow()).toEqual({ changed: 100, refused: [], isIncomplete: true });
+    expect(await retryNow()).toEqual({ changed: 50, refused: [] });
+  });
+
+  test("retries that it cannot see do not make it incomplete", async () => {
+    const store = ALL.memory();
+    await using app = await crowded(store.connect, { retries: 3, reminders: 10_000, delay: "30m" });
+    expect(await inWorker(store, app).call()).toEqual({ changed: 0, refused: [] });
+  });
+
+  test("if refused jobs take all requests, it names the others too", async () => {
+    const store = ALL.memory();
+    const work = queue("sleepers").workflow(
+      (run) => Promise.all([run.step("a", fail), run.sleep("nap", "1 day")]),
+      SLOW,
+    );
+    const jobs = createJobs({ queues: [work], broker: store.connect, log() {} });
+    await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
+    await jobs.enqueueMany(work, Array(60).fill({ body: 0 }));
+    while ((await jobs.counts(work)).delayed < 60) await jobs.drain({ budget: { maxWaitMs: 0 } });
+    const { refused, ...result } = await inWorker(store, { jobs, work }, 50).call();
+    expect([result, refused.length]).toEqual([{ changed: 0 }, 60]);
+    expect([refused[0].reason, refused[59].reason]).toEqual([
+      expect.stringContaining("also sleeps"),
+      expect.stringContaining("no requests left"),
+    ]);
   });
 });

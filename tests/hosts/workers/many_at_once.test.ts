@@ -62,6 +62,20 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await jobs.clear(others, { state: "ready" });
   });
 
+  test("beside 10,000 reminders, one retryNow runs three retries and is complete", async () => {
+    const others = queue("others").handle(() => Promise.reject(new Error("Status 503")), {
+      backoff: () => 3_600_000,
+    });
+    const jobs = createJobs({ broker: broker.broker, queues: [others], log() {} });
+    await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
+    await jobs.enqueueMany(others, Array(3).fill({ body: {} }));
+    while ((await jobs.counts(others)).delayed < 3) await jobs.drain();
+    await jobs.enqueueMany(others, Array(10_000).fill({ body: {}, delay: "7 days" }));
+    expect(await app.call("retryNow", "others")).toEqual({ changed: 3, refused: [] });
+    await expectWithinPlan();
+    for (const state of ["ready", "delayed"] as const) await jobs.clear(others, { state });
+  });
+
   test("one cron looks up the last jobs of 60 schedules", async () => {
     const names = Array.from({ length: 60 }, (_, n) => `s${n}`);
     const dueTimes = async () =>
