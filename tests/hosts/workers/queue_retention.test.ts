@@ -83,6 +83,12 @@ test("a delay beyond a known retention period is refused", async () => {
   expect(stored).toEqual([]);
 });
 
+test("on the free plan, a delay may end ten minutes before the retention period", async () => {
+  const { enqueue, run } = account(DAY_MS);
+  await enqueue(DAY_MS - 600_000, { plan: "free" });
+  expect(await run(2, () => {}, { plan: "free" })).toEqual([1_430]);
+});
+
 test("on the paid plan, delays and retries last up to a day", async () => {
   const { enqueue, run } = account(4 * DAY_MS);
   await enqueue(DAY_MS, { plan: "paid" });
