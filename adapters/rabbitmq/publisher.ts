@@ -49,7 +49,16 @@ export class Publisher {
   /** Makes a queue and the one for its dead letters. Existing ones stay as they are. */
   async declare(queue: string): Promise<void> {
     const { declared } = await this.#open();
-    if (declared.has(queue)) return;
+    // The server confirms a second declaration while it still makes the queue, and then rejects its messages.
+    const declaring = declared.get(queue) ?? this.#declareBoth(queue);
+    declared.set(queue, declaring);
+    await declaring.catch((error) => {
+      if (declared.get(queue) === declaring) declared.delete(queue);
+      throw error;
+    });
+  }
+
+  async #declareBoth(queue: string): Promise<void> {
     // Classic, because a quorum queue may drop letters that were looked at too often.
     await this.#declareOne(deadName(queue), { "x-queue-type": "classic" });
     await this.#declareOne(queue, {
@@ -61,7 +70,6 @@ export class Publisher {
       "x-dead-letter-strategy": "at-least-once",
       "x-overflow": "reject-publish",
     });
-    declared.add(queue);
   }
 
   /** @throws {QueueAbsentError} if the queue does not exist. */
@@ -139,7 +147,7 @@ const FAULTS: readonly (readonly [RegExp, string])[] = [
 /** A channel with confirms, and what was declared over it. */
 class Session {
   readonly channel: AMQPChannel;
-  readonly declared = new Set<string>();
+  readonly declared = new Map<string, Promise<void>>();
   /** The number of returned messages for each routing key. */
   readonly #returned = new Map<string, number>();
   /** The longest delay that has its queues and exchanges. */

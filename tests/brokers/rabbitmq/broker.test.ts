@@ -368,6 +368,16 @@ describe("nothing is lost", () => {
   });
 });
 
+test("simultaneous first enqueues into a new queue all succeed", async () => {
+  const jobs = createJobs({ broker: () => server.connect(), log() {} });
+  await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
+  for (const name of idsOf("brand-new-", 10)) {
+    await Promise.all([1, 2, 3].map((body) => jobs.enqueue(queue(name), body)));
+    const hasAll = async () => (await channel.queueDeclare(name, { passive: true })).messageCount === 3;
+    await until("the queue has all three", hasAll);
+  }
+});
+
 describe("a worker goes on", () => {
   test("if the connection is cut while it publishes", async () => {
     const link = await TcpLink.start(() => server.port);
