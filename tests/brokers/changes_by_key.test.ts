@@ -101,7 +101,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
   });
 
   shared.each([
-    ["redrive", "peek", 3, true],
+    ["redrive", "peek", 2, true],
     ["redrive", "redrive", 1, false],
     ["delete", "find", 1, true],
     ["delete", "deleteDead", 1, true],

@@ -266,7 +266,10 @@ describe("beside more delayed jobs than it lists", () => {
         wrapQueue(
           one,
           () => ({}),
-          (_, call) => (count++, call()),
+          (_, call) => {
+            count += 1;
+            return call();
+          },
         );
       const broker = Object.defineProperty(wrapBroker(store.connect(), counted), "requests", {
         get: () => count,

@@ -117,7 +117,10 @@ describe.each(Object.keys(BROKERS))("%s", (name) => {
     });
 
     test("streamed text of nearly 250,000 characters", async () => {
-      const work = next().handle((job) => (job.write(text(249_900)), "written"), KEPT);
+      const work = next().handle((job) => {
+        job.write(text(249_900));
+        return "written";
+      }, KEPT);
       expect(await resultOf([work])).toBe("written");
     });
 
@@ -167,8 +170,8 @@ describe.each(Object.keys(BROKERS))("%s", (name) => {
   });
 
   test("1,000 follow-up jobs with 250,000 bytes", async () => {
-    let intact = 0;
-    const followers = next().handle((job) => void (intact += Number(job.body === textOf(250))), {
+    const bodies = [];
+    const followers = next().handle((job) => void bodies.push(job.body), {
       concurrency: 50,
     });
     const work = next().handle(
@@ -177,8 +180,9 @@ describe.each(Object.keys(BROKERS))("%s", (name) => {
     );
     await resultOf([work, followers], {}, async (jobs) => {
       await jobs.start();
-      await until("all have run", () => intact === 1_000);
+      await until("all have run", () => bodies.length >= 1_000);
     });
+    expect(bodies).toEqual(Array(1_000).fill(textOf(250)));
   });
 
   test("a step's value and a run's result of nearly 1 MiB", async () => {

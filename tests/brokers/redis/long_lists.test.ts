@@ -80,34 +80,54 @@ test.each([
     concurrency: 200,
   });
   const other = createJobs({ broker: () => redis.connect(), queues: [work], log() {} });
-  const proxy = await HttpProxy.start(redis.gateway.url);
-  const jobs = createJobs({ broker: () => redis.connect({ url: proxy.url }), queues: [work], log() {} });
+  let steps = 0;
+  // Sends each step of a pipeline by itself, because other clients can come between them.
+  const proxy = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    idleTimeout: 0,
+    async fetch(request) {
+      const { pathname } = new URL(request.url);
+      const headers = new Headers(request.headers);
+      headers.delete("content-length");
+      const send = async (body) => {
+        const init = { method: "POST", headers, body: JSON.stringify(body) };
+        const reply = await (await fetch(new URL(pathname, redis.gateway.url), init)).text();
+        // Only a step of the search returns so many dead letters.
+        if (reply.split("Refused").length > 10 && ++steps === stepsBefore)
+          await other.bulk("delete", { key: "bob" });
+        return JSON.parse(reply);
+      };
+      if (!pathname.endsWith("pipeline")) return Response.json(await send(await request.json()));
+      const replies = [];
+      for (const step of await request.json()) replies.push(...(await send([step])));
+      return Response.json(replies);
+    },
+  });
+  const jobs = createJobs({
+    broker: () => redis.connect({ url: proxy.url.origin }),
+    queues: [work],
+    log() {},
+  });
   await using _ = {
-    [Symbol.asyncDispose]: () => Promise.all([jobs.close(), other.close(), proxy.stop()]).then(redis.stop),
+    [Symbol.asyncDispose]: () =>
+      Promise.all([jobs.close(), other.close(), proxy.stop(true)]).then(redis.stop),
   };
   for (const [count, key] of [
     [1_000, "bob"],
-    [2_000, "ada"],
+    [2_000, "eve"],
     [1_000, "bob"],
-    [3_000, "ada"],
+    [2_000, "eve"],
+    [1_000, "eve"],
   ]) {
     const { failed } = await other.counts(work);
-    await other.enqueueMany(work, Array(count).fill({ body: 0, key }));
+    await other.enqueueMany(
+      work,
+      many(count, (body) => ({ body, key: key === "eve" && body % 40 === 0 ? "ada" : key })),
+    );
     while ((await other.counts(work)).failed < failed + count)
       await other.drain({ budget: { maxWaitMs: 0 } });
   }
-  let steps = 0;
-  const countingSteps = answering(async (forward) => {
-    const reply = await (await forward()).arrayBuffer();
-    // Only a step of the search is so long.
-    if (reply.byteLength > 50_000 && ++steps === stepsBefore) await other.bulk("delete", { key: "bob" });
-    return new Response(reply);
-  });
-  // Without pipelines, each step is a request of its own.
-  proxy.script = (n, path) =>
-    path.includes("pipeline")
-      ? { kind: "own", answer: () => new Response("", { status: 404 }) }
-      : countingSteps(n, path);
-  expect(await jobs.bulk("redrive", { key: "ada" })).toEqual({ changed: 5_000, refused: [] });
-  expect(await other.counts(work)).toMatchObject({ ready: 5_000, failed: 0 });
+  expect(await jobs.bulk("redrive", { key: "ada" })).toEqual({ changed: 125, refused: [] });
+  expect(await other.counts(work)).toMatchObject({ ready: 125, failed: 4_875 });
 });
