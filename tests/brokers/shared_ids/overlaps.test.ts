@@ -208,16 +208,16 @@ describe("on NATS, while a distant worker ends a job", () => {
   });
 
   test("a cancel takes the debounced job that waits", async () => {
-    let release;
+    let release = null;
     const work = queue(`q${names++}`).handle(() => new Promise((resolve) => (release = resolve)));
     const url = await from(5, nats.url);
     await using worker = appOf(work, onNats);
     await using jobs = appOf(work, () => onNats(url));
     await worker.start();
     for (const [n, id] of ids.entries()) {
-      release = undefined;
+      release = null;
       await jobs.enqueue(work, "H", { id, unique: "latest" });
-      await until("it runs", () => release !== undefined);
+      await until("it runs", () => release !== null);
       await jobs.enqueue(work, "Hel", { id, unique: "latest", delay: "1h" });
       setTimeout(release, (n % 8) * 8);
       await jobs.cancel(work, id);
