@@ -209,7 +209,8 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
-    return this.#parts.tracking.singleJobs.cancel(await this.#api("cancel"), id, all ? "all" : "first");
+    const [{ singleJobs }, api] = [this.#parts.tracking, await this.#api("cancel")];
+    return all ? singleJobs.cancelAll(api, id) : singleJobs.cancel(api, id, "first");
   }
 
   async deleteDead(id: string): Promise<boolean> {

@@ -35,7 +35,7 @@ import type {
 } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
 import { ALL_STATES } from "../kit/core.ts";
-import { shownPending } from "../kit/groups.ts";
+import { messageForPending, shownPending } from "../kit/groups.ts";
 import { isEnd } from "../kit/job_listeners.ts";
 import { looseLimits } from "../kit/offers.ts";
 import { cancelJob, cancelUnfinished } from "./admin/cancel.ts";
@@ -61,7 +61,7 @@ import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./en
 import { limitedKeys, limitKey } from "./limits/key_limits.ts";
 import { pauseQueue, setRules } from "./limits/rules.ts";
 import { deliverMessages, dropMessages } from "./messages/deliver.ts";
-import { changeGroup, changePending, groupHolding, listGroups } from "./messages/groups.ts";
+import { changeGroup, groupHolding, listGroups } from "./messages/groups.ts";
 import { signalJob } from "./messages/signals.ts";
 import { wholeMs } from "./tables/clock.ts";
 import { clearDone, countDone, forgetDone } from "./tables/done.ts";
@@ -288,6 +288,7 @@ export class SqliteQueue implements BrokerQueue {
   async cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
     const isPending = await this.#changePending("cancel", id);
     const state = isPending ? "delayed" : await this.#cancelStored(id, ALL_STATES, all);
+    while (all && (await this.#changePending("cancel", id)));
     if (state !== undefined) this.#notify(id, true);
     return state;
   }
@@ -354,7 +355,11 @@ export class SqliteQueue implements BrokerQueue {
 
   /** Cancels a group's pending job or runs it now. Returns false if there is none. */
   #changePending(verb: "cancel" | "runNow", jobId: string): Promise<boolean> {
-    return this.#write(verb, (tables, now) => changePending(tables, verb, jobId, now));
+    return this.#write(verb, (tables, now) => {
+      const group = groupHolding(tables, this.name, jobId, now);
+      if (group !== undefined) tables.sql.groups.messages.push(messageForPending(group, verb));
+      return group !== undefined;
+    });
   }
 
   #deliverMessages(tables: Tables, now: number): void {

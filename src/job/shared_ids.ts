@@ -6,6 +6,7 @@
  */
 
 import type { BrokerQueue, FindOptions, JobState, PeekedJob } from "../broker.ts";
+import { AFTER_HEADER } from "../broker.ts";
 import { UNIQUE_HEADER } from "../define/checked.ts";
 import { ALL_STATES, isUnfinished, UNFINISHED } from "../port/states.ts";
 import { isRun } from "./saved.ts";
@@ -56,7 +57,9 @@ export async function cancelOneByOne(queue: BrokerQueue, id: string): Promise<Jo
   let successors = last && UNIQUE_HEADER in last.headers && last.attempts > 0 ? 1 : 0;
   for (let ended = was; last && isUnfinished(ended); ended = await queue.cancel?.(id)) {
     const next = await queue.find?.(id, UNFINISHED, { isFurther: true });
-    if (next === undefined || (next.enqueuedAt > last.enqueuedAt && --successors < 0)) break;
+    // The final job of a group needs no free id to wait.
+    const isLater = next && next.enqueuedAt > last.enqueuedAt && !(AFTER_HEADER in next.headers);
+    if (next === undefined || (isLater && --successors < 0)) break;
   }
   return was;
 }

@@ -5,7 +5,7 @@
  */
 
 import type { FindOptions, JobState, PeekedJob, Signal, SignalResult } from "../../../src/broker.ts";
-import { ALL_STATES, NotSupportedError } from "../../kit/core.ts";
+import { ALL_STATES, isUnfinished, NotSupportedError } from "../../kit/core.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
 import { peeked, withRecord } from "../admin/peek.ts";
@@ -85,6 +85,17 @@ export class NatsSingleJobs {
         ? found.stored
         : await records.load(api, found.entry.value, found.entry.value.message);
     return stored && withRecord({ ...peeked(queue, stored, found.state), id }, found.entry?.value);
+  }
+
+  /** Jobs that wait for a group hold no id yet, so their lookup may follow the first write. */
+  async cancelAll(api: JetStreamApi, id: string): Promise<JobState | undefined> {
+    const { groups } = this.#deps;
+    const was = await this.cancel(api, id, "all");
+    for (let hasTaken = isUnfinished(was); hasTaken; ) {
+      const group = await groups.pendingWithId(api, id);
+      hasTaken = group !== undefined && (await groups.send(api, messageForPending(group, "cancel")));
+    }
+    return was;
   }
 
   /**

@@ -242,20 +242,23 @@ language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _now bigint := eddy.clock();
+  _id text := _args->>'id';
+  _all boolean := coalesce(_args->>'all', 'false');
   _job eddy.jobs;
 begin
-  reply := '"delayed"';
-  if _args ? 'onlyDead' then _job := eddy.lock_job(_queue, _args->>'id', '{dead}', _now);
-  elsif eddy.change_pending(_queue, _args->>'id', true, _now) then return;
-  else _job := eddy.lock_job(_queue, _args->>'id', '{held,ready,delayed,dead,done}', _now);
+  if _args ? 'onlyDead' then _job := eddy.lock_job(_queue, _id, '{dead}', _now);
+  elsif eddy.change_pending(_queue, _id, true, _now) then reply := '"delayed"';
+  else _job := eddy.lock_job(_queue, _id, '{held,ready,delayed,dead,done}', _now);
   end if;
-  reply := to_json(eddy.state_of(_job, _now));
-  if _job.id is null or _job.state = 'done' then return; end if;
+  reply := coalesce(reply, to_json(eddy.state_of(_job, _now))::text);
+  if reply is null or _job.state = 'done' then return; end if;
   while _job.id is not null loop
     perform eddy.cancel_job(_queue, _job, _now, true);
-    exit when _args->>'all' is distinct from 'true' or _job.state = 'dead';
-    _job := eddy.lock_job(_queue, _args->>'id', '{held,ready,delayed}', _now);
-    if _job.id is null then perform eddy.change_pending(_queue, _args->>'id', true, _now); end if;
+    exit when not _all;
+    _job := eddy.lock_job(_queue, _id, '{held,ready,delayed}', _now);
+  end loop;
+  while _all loop
+    exit when not eddy.change_pending(_queue, _id, true, _now);
   end loop;
   ${DELIVER}
 end $$;

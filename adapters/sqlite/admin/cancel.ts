@@ -5,7 +5,6 @@
  * @module
  */
 import { UNFINISHED } from "../../kit/core.ts";
-import { changePending } from "../messages/groups.ts";
 import { seqsOf } from "../tables/rows.ts";
 import type { Tables } from "../tables/statements.ts";
 import { type FoundRow, findJob } from "./find.ts";
@@ -24,7 +23,6 @@ export function cancelJob(tables: Tables, { state, row }: FoundRow, now: number)
 export function cancelUnfinished(tables: Tables, id: string, now: number): void {
   const next = (): FoundRow | undefined => findJob(tables, id, UNFINISHED, now);
   for (let job = next(); job !== undefined; job = next()) cancelJob(tables, job, now);
-  changePending(tables, "cancel", id, now);
 }
 
 function cancelHeld(tables: Tables, seq: number, now: number): void {

@@ -6,13 +6,7 @@
 
 import type { GroupChange, GroupQuery, StoredGroup } from "../../../src/broker.ts";
 import { UNFINISHED } from "../../kit/core.ts";
-import {
-  applyMessages,
-  type GroupRecord,
-  type GroupStorage,
-  messageForPending,
-  storedGroupOf,
-} from "../../kit/groups.ts";
+import { applyMessages, type GroupRecord, type GroupStorage, storedGroupOf } from "../../kit/groups.ts";
 import { findJob } from "../admin/find.ts";
 import type { SqlSource } from "../connection/driver.ts";
 import { addOneJob, queueNumber } from "../enqueue/enqueue.ts";
@@ -74,11 +68,4 @@ export function groupHolding(
 ): GroupRecord | undefined {
   const group = tables.sql.groups.holding(queue, jobId);
   return group && !findJob(tables, jobId, UNFINISHED, now) ? group : undefined;
-}
-
-/** Cancels a group's pending job or runs it now. Returns false if there is none. */
-export function changePending(tables: Tables, verb: "cancel" | "runNow", id: string, now: number): boolean {
-  const group = groupHolding(tables, tables.name, id, now);
-  if (group !== undefined) tables.sql.groups.messages.push(messageForPending(group, verb));
-  return group !== undefined;
 }

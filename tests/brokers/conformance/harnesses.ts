@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 357,
-  sqlite: 371,
-  redis: 371,
-  postgres: 371,
-  nats: 302,
+  memory: 359,
+  sqlite: 373,
+  redis: 373,
+  postgres: 373,
+  nats: 304,
   rabbitmq: 98,
 } as const;
 

@@ -3,7 +3,7 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
-import { createJobs, PermanentError, queue } from "../../../runtimes/app/mod.ts";
+import { createJobs, jobFor, PermanentError, queue } from "../../../runtimes/app/mod.ts";
 import { Link } from "../../explore/races/links.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
@@ -129,6 +129,19 @@ describe.each(Object.entries(BROKERS))("on %s", (_, connect) => {
     expect(await jobs.cancel(work, "a")).toBe("delayed");
     expect(await jobs.find(work, "a")).toBeUndefined();
   });
+
+  test.each([0, 1])(
+    "a cancel ends the final jobs of two groups, and %d other job with their id",
+    async (others) => {
+      const work = queue(`q${names++}`).handle(() => {});
+      await using jobs = appOf(work, connect);
+      const whenDone = jobFor(work, "final", { id: "a" });
+      for (const body of [1, 2]) await jobs.enqueueMany(work, [{ body, delay: "1h" }], { whenDone });
+      if (others) await jobs.enqueue(work, "other", { id: "a", delay: "1h" });
+      expect(await jobs.cancel(work, "a")).toBe("delayed");
+      expect(await jobs.find(work, "a")).toBeUndefined();
+    },
+  );
 
   test.each(["cancel", "delete"])("of ten simultaneous calls of %s, one reports the job", async (verb) => {
     const work = queue(`q${names++}`).handle(() => {});

@@ -728,17 +728,17 @@ export const CORE: readonly Mutant[] = [
   {
     name: "find-the-newest",
     loses: "find answers for the newest job of an id",
-    file: "src/producer/single_jobs.ts",
-    search: "await newest(",
-    replace: "await current(",
+    file: "src/job/shared_ids.ts",
+    search: "if (first === undefined || !(UNIQUE_HEADER in first.headers)) return orDoneLater(find, first);",
+    replace: "return current(find);",
     tests: [IDS],
   },
   {
     name: "cancel-all-of-an-id",
     loses: "a cancel ends every unfinished job with its id",
-    file: "src/workflow/control.ts",
-    search: "!last.run && rankOf",
-    replace: "false && rankOf",
+    file: "src/job/shared_ids.ts",
+    search: "{ all: true }",
+    replace: "{ all: false }",
     tests: [IDS],
   },
 ];

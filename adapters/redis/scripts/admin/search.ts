@@ -55,8 +55,9 @@ end
 
 -- True if a job with a unique id was enqueued after this held one, and waits.
 local function has_successor(record)
-  local waiting = is_newest_first and contains(record, field_of_id .. '~') and try('LINDEX', PREFIX .. 'id:' .. id, 0)
-  local function time_of(one) return tonumber(string.match(one, '^%d+|(%d+)')) end
+  local waiting = is_newest_first and wants('ready') and wants('delayed') and
+    contains(record, field_of_id .. '~') and try('LINDEX', PREFIX .. 'id:' .. id, 0)
+  local function time_of(one) return tonumber((string.match(one, '^%d+|(%d+)'))) or 0 end
   return type(waiting) == 'string' and time_of(waiting) >= time_of(record)
 end
 
@@ -271,13 +272,16 @@ local reply = search()
 if deed ~= 'cancel' or arg() ~= 'all' or not contains('held ready delayed', reply[4] or 'none') then return reply end
 -- No other client can take the id before this script ends.
 states = 'held ready delayed further'
-while true do
-  start, skip, holders = 1, 0, nil
-  local other = search()
-  if not other[4] then return found(reply[4], reply[5], other[2] ~= 0 and 1 or nil) end
+local other = reply
+while other[4] do
+  start = 1
+  skip = 0
+  holders = nil
+  other = search()
   if other[4] == 'ready' and reply[4] == 'delayed' then reply[4] = 'ready' end
-  if other[5] ~= '' then reply[5] = other[5] end
+  if type(other[5]) == 'table' then reply[5] = other[5] end
 end
+return found(reply[4], reply[5], other[2] ~= 0 and 1 or nil)
 `,
   FAST_FIND,
 );
