@@ -41,6 +41,7 @@ import { findFull } from "./full/diagnosis.ts";
 import { listKeyLimits, writeKeyLimit } from "./keys/key_limits.ts";
 import { checkRunningPerKey } from "./limits/throttle.ts";
 import type { NatsQueueState } from "./queue_state.ts";
+import type { ConsumerLimits } from "./streams/config.ts";
 import { Provisioning } from "./streams/provisioning.ts";
 import { Tracking } from "./tracking/tracking.ts";
 import { watchJob } from "./tracking/watch.ts";
@@ -80,6 +81,8 @@ export class NatsQueue implements BrokerQueue {
   readonly #settings: QueueSettings;
   readonly #parts: QueueParts;
   readonly #moving: Moving;
+  /** As of this handle's `open`. A worker goes by these, so a producer's later `open` must not lower them. */
+  #consumerLimits: ConsumerLimits | undefined;
 
   constructor(name: string, settings: QueueSettings, parts: QueueParts) {
     checkRunningPerKey(`open queue ${name}`, "limits.perKey.running", settings.rules?.perKey?.running);
@@ -91,7 +94,7 @@ export class NatsQueue implements BrokerQueue {
 
   get limits(): BrokerLimits {
     const { queue, provisioning } = this.#parts;
-    const { maxInFlight, maxBatch } = queue.limits;
+    const { maxInFlight, maxBatch } = this.#consumerLimits ?? queue.limits;
     return {
       maxBatch: Math.min(MAX_AT_ONCE, maxInFlight, maxBatch),
       maxEnqueue: MAX_AT_ONCE,
@@ -111,8 +114,10 @@ export class NatsQueue implements BrokerQueue {
     return this.#parts.queue.api(verb, this.#timeoutMs);
   }
 
-  open(): Promise<void> {
-    return this.#parts.queue.link.againIfForgotten(this.#timeoutMs, () => this.#open());
+  async open(): Promise<void> {
+    const { queue } = this.#parts;
+    await queue.link.againIfForgotten(this.#timeoutMs, () => this.#open());
+    this.#consumerLimits = queue.limits;
   }
 
   async #open(): Promise<void> {

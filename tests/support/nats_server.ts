@@ -21,6 +21,8 @@ export interface NatsServerOptions {
   readonly jetStream?: boolean;
   /** The most bytes of all streams on disk. Default: most of the disk. */
   readonly maxFileStore?: number;
+  /** The most messages of a pull. Default: no limit. */
+  readonly maxRequestBatch?: number;
   /** Its name in a cluster. Default `eddy-test`. */
   readonly name?: string;
   /** Default 0, for a free port. */
@@ -51,7 +53,10 @@ export class NatsServer {
     this.#directory = directory;
     this.#lines = options.config ?? "";
     this.#jetStream = options.jetStream ?? true;
-    const limit = options.maxFileStore === undefined ? "" : `, max_file_store: ${options.maxFileStore}`;
+    const { maxFileStore, maxRequestBatch } = options;
+    const limit =
+      (maxFileStore === undefined ? "" : `, max_file_store: ${maxFileStore}`) +
+      (maxRequestBatch === undefined ? "" : `, limits { max_request_batch: ${maxRequestBatch} }`);
     this.#config = (jetStream) => `
       host: "127.0.0.1"
       port: ${port}

@@ -235,9 +235,11 @@ export class NatsClaim extends Chained implements PullOwner {
 
   /** Polls for as many messages as the queue's limits allow. Returns true if any may start. */
   async #pollWithinPlaces(session: NatsSession): Promise<boolean> {
-    const { places, rateGate } = this.#queue;
+    const { places, rateGate, consumers } = this.#queue;
     const { messages, earlier, request } = this;
-    let max = request.max - earlier.length;
+    // The worker knows no limit of a consumer that was created after it opened the queue.
+    const { maxBatch } = consumers;
+    let max = Math.min(request.max - earlier.length, maxBatch);
     const api = new JetStreamApi(session, "claim", this.timeoutMs);
     const take = async (more: number): Promise<number> =>
       Math.max(0, (await places.take(api, request.leaseId, earlier.length + more)) - earlier.length);
@@ -252,6 +254,7 @@ export class NatsClaim extends Chained implements PullOwner {
       if (places.isOn && !this.isMove) await this.#keepOnly(take(messages.length));
     }
     this.#isLimited ||= places.room.jobs === 0;
+    this.isFull ||= messages.length >= maxBatch;
     return messages.length > 0;
   }
 

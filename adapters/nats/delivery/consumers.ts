@@ -35,6 +35,8 @@ export class Consumer {
   seenOver: NatsSession | undefined;
   /** When that was, in milliseconds. */
   seenAt = Number.NEGATIVE_INFINITY;
+  /** The most messages of a pull, as of that check. The server can set a limit when it creates the consumer. */
+  maxBatch: number = Number.POSITIVE_INFINITY;
   /** The highest stream sequence that was ever held here. */
   newest = 0;
   /** True if a pull would probably bring something. */
@@ -131,6 +133,11 @@ export class Consumers {
   get onlyPrimary(): boolean {
     for (const consumer of this.all) if (consumer.ready && consumer !== this.primary) return false;
     return true;
+  }
+
+  /** The most messages that each consumer allows in a pull. */
+  get maxBatch(): number {
+    return this.all.reduce((least, { maxBatch }) => Math.min(least, maxBatch), Number.POSITIVE_INFINITY);
   }
 
   /** When the next consumer is to be polled. */

@@ -225,7 +225,7 @@ export class Provisioning {
   async ensureConsumer(session: NatsSession, consumer: Consumer, timeoutMs: number): Promise<void> {
     const { leaseMs } = this.#queue;
     const api = new JetStreamApi(session, "claim", timeoutMs);
-    const info = await api.consumerInfo(consumer.stream, consumer.name);
+    let info = await api.consumerInfo(consumer.stream, consumer.name);
     if (info === undefined && consumer.kind === "source") {
       this.#refuse(
         "claim",
@@ -246,8 +246,10 @@ export class Provisioning {
       // A longer `ack_wait` is safe for clients with shorter leases.
       const config = { ...wanted, ...info?.config, ack_wait: wanted.ack_wait };
       // The server creates and changes consumers by the same request.
-      await api.ask(`CONSUMER.DURABLE.CREATE.${stream}.${name}`, { stream_name: stream, config });
+      const request = { stream_name: stream, config };
+      info = await api.ask<ConsumerInfo>(`CONSUMER.DURABLE.CREATE.${stream}.${name}`, request);
     }
+    consumer.maxBatch = info?.config.max_batch || Number.POSITIVE_INFINITY;
     consumer.seenOver = session;
     consumer.seenAt = this.#queue.now();
   }
