@@ -17,6 +17,7 @@ import { allEnded } from "../connection/batched_requests.ts";
 import { JetStreamApi, JetStreamError, StreamGoneError } from "../connection/jetstream_api.ts";
 import type { NatsSession } from "../connection/session.ts";
 import { sleepFor } from "../connection/sleep.ts";
+import { textsThatFit } from "../full/bare_retries.ts";
 import { StreamFullError } from "../full/refusal.ts";
 import { toNats } from "../messages/envelope.ts";
 import { placeInLevel } from "../messages/pulled_job.ts";
@@ -104,9 +105,13 @@ export class Settling {
     results: SettleResult[] = [],
   ): Promise<void> {
     const served = new Set<HeldDelivery>();
-    const settling = tracked.toSorted(byPlace).map(async ([held, verdict, at]) => {
+    const sorted = tracked.toSorted(byPlace);
+    const writes = sorted.map(([, verdict]) => ({ verdict, saved: verdict.saved }));
+    const texts = await textsThatFit(api, this.#queue.store.headroom, writes);
+    const settling = sorted.map(async ([held, verdict, at], index) => {
+      const saved = texts[index];
       const { result, mustAck } = await this.#holding
-        .settle(api, held, verdict)
+        .settle(api, held, saved === undefined ? verdict : { ...verdict, saved })
         .catch((error) => this.#failed(api, held, verdict, error));
       results[at] = result;
       if (mustAck) served.add(held);
@@ -213,11 +218,18 @@ export class Settling {
     const api = new JetStreamApi(session, verb, timeoutMs);
     const copies: Copy[] = [];
     let failed: Error | undefined;
-    for (const [held, verdict] of [...rulings].sort(byPlace)) {
-      const { body, saved } = held.message;
+    const sorted = rulings.toSorted(byPlace);
+    const writes = sorted.map(([{ message }, verdict]) => ({
+      verdict,
+      saved: verdict.saved ?? message.saved,
+      body: message.body,
+    }));
+    const texts = await textsThatFit(api, this.#provisioning.headroom, writes);
+    for (const [at, [held, verdict]] of sorted.entries()) {
+      const { body } = held.message;
       try {
         const { stream, subject, headers } = destinationOf(queue, api, held, verdict, {
-          failures: verdict.saved ?? saved,
+          failures: texts[at],
         });
         copies.push({ held, verdict, stream, subject, payload: body, headers: toNats(headers) });
       } catch (error) {
@@ -241,8 +253,8 @@ export class Settling {
   /**
    * Lets the lease of a retry expire that has found no room throughout its delay. Returns true if it has.
    *
-   * A copy carries its error, so small jobs can outgrow any headroom. The server's next delivery needs no
-   * room, and counts as the next attempt.
+   * A stream may have no headroom, and the headers of tiny jobs can outgrow it. The server's next delivery needs
+   * no room, and counts as the next attempt.
    */
   #retryInPlace({ held, verdict }: Copy): boolean {
     if (verdict.kind !== "retry" || verdict.isFree || held.message.consumer.kind === "source") return false;

@@ -85,7 +85,9 @@ export async function addHeadroom(api: JetStreamApi, stream: string): Promise<bo
   }
 }
 
-/** Keeps a producer out of a stream's headroom. A stream without a size costs no request. */
+type Payloads = readonly Pick<OutgoingRequest, "payload">[];
+
+/** Keeps producers and the errors of retries out of a stream's headroom. A stream without a size costs no request. */
 export class HeadroomGuard {
   readonly #stream: string;
   /** How many bytes may be sent before the next check. */
@@ -102,26 +104,37 @@ export class HeadroomGuard {
   }
 
   /** @throws {StreamFullError} if messages with these payloads would reach into the headroom. */
-  async check(api: JetStreamApi, messages: readonly Pick<OutgoingRequest, "payload">[]): Promise<void> {
-    if (this.#uncheckedBytes === Infinity || messages.length === 0) return;
+  async check(api: JetStreamApi, messages: Payloads): Promise<void> {
+    const config = await this.#configIfExceeded(api, messages);
+    if (config === undefined || !hasHeadroom(config)) return;
+    throw new StreamFullError(
+      api.verb,
+      "max_bytes",
+      `the stream ${this.#stream} takes ${producerBytes(config)} bytes from producers, and keeps the rest for workers. It is full. Raise its max_bytes above ${config.max_bytes}, or remove jobs. The record of an ended job stays for about ten minutes`,
+    );
+  }
+
+  /** True if messages with these payloads fit without any headroom. Never rejects. */
+  async fits(api: JetStreamApi, messages: Payloads): Promise<boolean> {
+    return (await this.#configIfExceeded(api, messages)) === undefined;
+  }
+
+  /** Returns the stream's config if the messages would take it beyond the size for producers. */
+  async #configIfExceeded(api: JetStreamApi, messages: Payloads): Promise<StreamConfig | undefined> {
+    if (this.#uncheckedBytes === Infinity || messages.length === 0) return undefined;
     const bytes = messages.reduce((sum, { payload }) => sum + byteLength(payload) + MESSAGE_BYTES, 0);
     this.#uncheckedBytes -= bytes;
-    if (this.#uncheckedBytes >= 0) return;
+    if (this.#uncheckedBytes >= 0) return undefined;
     this.#reading ??= api.streamInfo(this.#stream);
     // The publish reports a stream that is gone.
     const info = await this.#reading.catch(() => {});
     this.#reading = undefined;
-    if (!info) return;
+    if (!info) return undefined;
     const size = producerBytes(info.config);
     // The calls that share this reply share its room.
     info.state.bytes += bytes;
     const room = size - info.state.bytes;
     this.#uncheckedBytes = Math.min(room, size * UNCHECKED_SHARE);
-    if (room >= 0 || !hasHeadroom(info.config)) return;
-    throw new StreamFullError(
-      api.verb,
-      "max_bytes",
-      `the stream ${this.#stream} takes ${size} bytes from producers, and keeps the rest for workers. It is full. Raise its max_bytes above ${info.config.max_bytes}, or remove jobs. The record of an ended job stays for about ten minutes`,
-    );
+    return room >= 0 ? undefined : info.config;
   }
 }
