@@ -112,16 +112,12 @@ export class Loop {
     const platform = this.#platform;
     const { budget, isDrain } = this.#state;
     const waits = supports(broker, "waits");
+    const memo = queue.memo ?? budget?.fallbackMemo(queue.name);
     const state = new QueueState<Call>(this.#state, {
       name: queue.name,
       options,
       limits: queue.limits,
-      claimSize: new ClaimSize(
-        options,
-        platform.clockStopsDuringCpu,
-        isDrain,
-        budget && fromMemo(queue.memo),
-      ),
+      claimSize: new ClaimSize(options, platform.clockStopsDuringCpu, isDrain, budget && fromMemo(memo)),
       // A claim that waits at the broker would delay the verdicts that are sent with it.
       exchange: supports(broker, "exchange") && !waits,
       longPoll: waits,
@@ -130,7 +126,7 @@ export class Loop {
       save: supports(broker, "save"),
       maxBytes,
     });
-    budget?.add(state, queue.memo);
+    budget?.add(state, memo);
     const runner = createRunner(state);
     state.upkeep = runner.upkeep;
     const { changed } = this;

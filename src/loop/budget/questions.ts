@@ -56,10 +56,12 @@ export interface Budget<Queue> {
   awaitsDueJob(queue: Queue): boolean;
   /** Returns a text to keep with the queue for the next drain. */
   memo(queue: Queue): string | undefined;
+  /** Returns the last drain's text for a queue, if the broker keeps none with the queue. */
+  fallbackMemo(queueName: string): string | undefined;
 
   // --- verbs ---
 
-  /** Call for each new queue, with the memo that the broker has for it. */
+  /** Call for each new queue, with the memo that the last drain has left. */
   add(queue: Queue, memo: string | undefined): void;
   /** Asks the host of a lasting drain for new limits. */
   renewLimits(): void;

@@ -51,6 +51,23 @@ test("apps that share their first queue keep each other's memos, also when they 
   }
 });
 
+test("a drain begins with the batch size that the last one has reached", async () => {
+  const [name, broker] = [nats.name(), () => nats.connect()];
+  const firstClaims = [];
+  for (let drains = 0; drains < 2; drains++) {
+    const asked = [];
+    const work = queue(name).handle(() => {}, { concurrency: 4 });
+    const on = (event) => void (event.type === "claimed" && asked.push(event.asked));
+    const jobs = createJobs({ broker, queues: [work], on, log() {} });
+    await fill(jobs, work, 200, (body) => ({ body }));
+    await jobs.drain();
+    await jobs.close();
+    firstClaims.push(asked[0]);
+  }
+  expect(firstClaims[0]).toBe(4);
+  expect(firstClaims[1]).toBeGreaterThan(4);
+});
+
 test.each([18, 30])("without the note, jobs of %d requests end beside a backlog", async (requests) => {
   await using stack = new AsyncDisposableStack();
   const user = `{ user: u, password: p, permissions: { publish: { deny: ["eddy.jobs.*.state.drain"] } } }`;
