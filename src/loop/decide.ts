@@ -417,12 +417,13 @@ function verdictsWaitUntil(queue: QueueState, since: number): number {
  * Returns when to send what running jobs want to save. Usually another request takes it along before that.
  */
 function savesDueAt(queue: QueueState): number {
-  const { saves, isSaving } = queue;
-  if (saves.size === 0 || isSaving) return NEVER;
+  const { saves, savingJobs } = queue;
+  if (saves.size === 0 || (savingJobs.size > 0 && queue.sharesSaves)) return NEVER;
   // A drain does not end for a save that no job awaits. Without a request to spare, the verdict takes it.
   const isShort = isShortOfRequests(queue);
   let next = NEVER;
-  for (const [job, dueAt] of saves) if (!isShort || job.awaitsSave) next = Math.min(next, dueAt);
+  for (const [job, dueAt] of saves)
+    if (!savingJobs.has(job) && (!isShort || job.awaitsSave)) next = Math.min(next, dueAt);
   return Math.max(backoffEndsAt(queue), next);
 }
 

@@ -226,9 +226,9 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const verdicts = takeVerdicts(state);
     // Without `exchange`, saves beside a claim would be one more request. After a failure they are sent
     // alone, because a text that cannot be stored must not hold up other jobs.
-    const canRide = state.failures === 0 && (state.can.exchange || verdicts.length > 0);
+    const canRide = state.failures === 0 && state.sharesSaves && (state.can.exchange || verdicts.length > 0);
     const isForSaves = verdicts.length === 0 && claim === undefined;
-    const saves = canRide || isForSaves ? takeSaves(state, verdicts) : [];
+    const saves = canRide || isForSaves ? takeSaves(state, verdicts, now) : [];
     renewWithSaves(state, saves, now);
     if (state.can.exchange) {
       return this.#send({ verdicts, saves, renew: takeRenewals(state, now, true), claim }, now);
@@ -435,6 +435,9 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     for (const held of putVerdictsBack(state, verdicts)) this.#loseJob(held);
     for (const lease of renew) if (!lease.isLost) state.renewalFailed(lease, now);
     if (error instanceof BrokerRefusedError && !state.worker.mustOutlastOutage) return this.#onRefused(error);
+    // Saves that overlap fail together. That counts as one try, for the pause and for a drain's patience.
+    if (saves.length > 0 && !state.sharesSaves && request.sentAt < state.failedAt)
+      return this.#deps.changed();
     let retryInMs: number | undefined;
     if (verb !== "renew") {
       state.failures += 1;

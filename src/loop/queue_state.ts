@@ -78,6 +78,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   verdicts: OutgoingVerdict[] = [];
   /** Running jobs with work to save, and by when to send it. Usually an earlier request takes it along. */
   readonly saves = new Map<SavingJob, number>();
+  /** The jobs with a save in flight. Their newer work waits for the reply. */
+  readonly savingJobs = new Set<SavingJob>();
   /** The number of jobs claimed and not settled. */
   heldCount = 0;
   /** The bytes of their bodies. */
@@ -193,9 +195,12 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     return this.requests.some(({ claim }) => claim !== undefined);
   }
 
-  /** True while saved work is in flight. Newer work waits for the reply, and is then sent together. */
-  get isSaving(): boolean {
-    return this.requests.some(({ saves }) => saves.length > 0);
+  /**
+   * True if the saves of all jobs wait for the one in flight, and then share a request. Otherwise that would
+   * save nothing, so each save is sent by itself.
+   */
+  get sharesSaves(): boolean {
+    return this.can.exchange || this.worker.budget?.paysForCalls === true;
   }
 
   /** The last claim, if it failed. It may hold jobs that the worker does not know of. */

@@ -6,7 +6,7 @@
 
 import { CANCEL_POLL_GAP_MS, isWorthRenewing } from "./lease_times.ts";
 import type { QueueState } from "./queue_state.ts";
-import type { Claim, HeldJob, Request } from "./records.ts";
+import type { Claim, HeldJob, Request, SavingJob } from "./records.ts";
 import { type Lease, type OutgoingSave, type OutgoingVerdict, verdictSize } from "./records.ts";
 import { AT_ONCE, NEVER } from "./times.ts";
 
@@ -54,9 +54,13 @@ export function takeVerdicts(queue: QueueState): readonly OutgoingVerdict[] {
 }
 
 /** Takes the work to save that fits into a request with these verdicts. */
-export function takeSaves(queue: QueueState, beside: readonly OutgoingVerdict[]): readonly OutgoingSave[] {
-  if (queue.saves.size === 0 || queue.isSaving) return NO_SAVES;
-  const saves = [...queue.saves.keys()].map((job): OutgoingSave => {
+export function takeSaves(
+  queue: QueueState,
+  beside: readonly OutgoingVerdict[],
+  now: number,
+): readonly OutgoingSave[] {
+  if (queue.saves.size === 0) return NO_SAVES;
+  const saves = jobsToSave(queue, now).map((job): OutgoingSave => {
     const save = job.nextSave();
     return { job, save, size: verdictSize(save.verdict) };
   });
@@ -64,6 +68,13 @@ export function takeSaves(queue: QueueState, beside: readonly OutgoingVerdict[])
   const taken = itemsThatFit(saves, besideSize);
   for (const { job } of taken) queue.saves.delete(job);
   return taken;
+}
+
+/** Returns all jobs with work to save if they share a request, and otherwise the first one that is due. */
+function jobsToSave({ saves, savingJobs, sharesSaves }: QueueState, now: number): readonly SavingJob[] {
+  if (sharesSaves) return savingJobs.size > 0 ? [] : [...saves.keys()];
+  for (const [job, dueAt] of saves) if (dueAt <= now && !savingJobs.has(job)) return [job];
+  return [];
 }
 
 /** Makes the renewals of these jobs due. Workers without a watch learn of a cancel only from them. */
@@ -108,6 +119,7 @@ function itemsThatFit<T extends { readonly size: number }>(items: readonly T[], 
 
 export function addRequest(queue: QueueState, request: Request): void {
   queue.requests.push(request);
+  for (const { job } of request.saves) queue.savingJobs.add(job);
   queue.noteDeadline(request.deadline);
 }
 
@@ -130,6 +142,7 @@ export function removeRequest(queue: QueueState, request: Request): boolean {
   queue.requests.splice(index, 1);
   queue.nextDeadlineAt = AT_ONCE;
   for (const { job } of request.verdicts) job.lease.settlingJobs -= 1;
+  for (const { job } of request.saves) queue.savingJobs.delete(job);
   return true;
 }
 

@@ -27,6 +27,8 @@ export type Room = number | BudgetEnd | "renewLimits";
 /** `DrainBudget` answers these for a `QueueState`. A worker has no budget. */
 export interface Budget<Queue> {
   readonly kind: DrainKind;
+  /** True if each call of the broker uses a limited request. */
+  readonly paysForCalls: boolean;
 
   // --- questions, which change nothing ---
 

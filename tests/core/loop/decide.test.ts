@@ -130,6 +130,7 @@ const CLAIM: Claim = {
 function budget(of: Partial<Budget<QueueState>> = {}): Budget<QueueState> {
   return {
     kind: "bounded",
+    paysForCalls: true,
     isAmple: () => false,
     slotsToFill: (_, slots) => slots,
     recheckAt: () => NEVER,
