@@ -14,6 +14,8 @@ export type LinkFault = "lost" | "replyLost" | "repeated" | "crashBefore" | "cra
 
 export interface LinkOptions {
   readonly canAppend: boolean;
+  /** True for a broker like NATS. It has no `exchange`, and only its connection is a request. */
+  readonly isSocket?: boolean | undefined;
   readonly latencyMs: number;
   /** Called for each request. */
   fault(settlements: readonly Settlement[]): LinkFault | undefined;
@@ -40,7 +42,8 @@ export class Link {
     this.#clock = clock;
     this.#connection = engine.connect();
     const lacks = options.canAppend ? [] : ["append", "verdictAppend"];
-    const requests = () => this.#requests;
+    if (options.isSocket) lacks.push("exchange");
+    const requests = () => (options.isSocket ? Math.min(1, this.#requests) : this.#requests);
     this.broker = {
       name: "link",
       capabilities: new Set([...engine.capabilities].filter((one) => !lacks.includes(one))),

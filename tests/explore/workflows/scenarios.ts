@@ -33,6 +33,7 @@ export class Tally {
 function brokerOf(seed: number): Scenario {
   return {
     canAppend: seed % 3 !== 0,
+    isSocket: seed % 4 === 3,
     latencyMs: seed % 2 === 0 ? 0 : 4,
     ...(seed % 5 === 0 && { lingerMs: 120 }),
   };

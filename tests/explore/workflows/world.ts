@@ -36,6 +36,7 @@ export interface Scenario {
   /** Drains with this budget replace the worker. */
   readonly budget?: { readonly maxMs: number; readonly maxRequests?: number };
   readonly canAppend?: boolean;
+  readonly isSocket?: boolean;
   readonly latencyMs?: number;
   /** The time that a middleware takes after each delivery. */
   readonly lingerMs?: number;
@@ -119,11 +120,12 @@ export class World {
 
   /** Runs one process until it is stopped, crashes, or has nothing left to do. */
   async #session(): Promise<void> {
-    const { budget, canAppend = true, latencyMs = 0 } = this.#scenario;
+    const { budget, canAppend = true, isSocket, latencyMs = 0 } = this.#scenario;
     const stop = new AbortController();
     const crash = Promise.withResolvers<void>();
     const link: Link = new Link(this.engine, this.clock, {
       canAppend,
+      isSocket,
       latencyMs,
       fault: () => this.#disturb(link, stop),
       stored: ({ verdict }) => this.ledger.store(verdict),

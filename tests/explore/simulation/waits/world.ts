@@ -8,7 +8,7 @@ import { wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../../../adapters/memory.ts";
 import { asyncContext } from "../../../../runtimes/platform/shared/async_context.ts";
 import { SimulatedPlatform } from "../../../../runtimes/simulated.ts";
-import type { Broker, BrokerQueue, Delivery, ExchangeReply } from "../../../../src/broker.ts";
+import type { Broker, BrokerQueue, ClaimReply, Delivery, ExchangeReply } from "../../../../src/broker.ts";
 import { defaultSettings } from "../../../../src/define/queue.ts";
 import { sendSignal } from "../../../../src/job/waits/signal.ts";
 import { BrokerError, defineWorker, drain, Producer, startWorker } from "../../../../src/mod.ts";
@@ -138,16 +138,20 @@ class WaitingWorld {
   }
 
   #connect(machine: Machine): Broker {
+    // Without `exchange`, saves overlap, except in a drain that pays for each call.
+    const lacks = this.#seed % 3 === 0 ? ["wake", "exchange"] : ["wake"];
+    const isSocket = this.#seed % 6 === 0;
     const travel = () => new Promise<void>((resolve) => machine.arrives(this.#dice.whole(1, 15), resolve));
     const send = async (queue: string, verb: string, call: () => Promise<unknown>) => {
-      broker.requests += 1;
+      broker.requests = isSocket ? 1 : broker.requests + 1;
       this.#counts.requests += 1;
       await travel();
       if (this.#fails(0.03)) throw new BrokerError("memory", verb, "The request was lost");
       const arrive = async () => {
         const reply = await call();
-        for (const one of (reply as ExchangeReply | undefined)?.claimed?.deliveries ?? [])
-          this.#delivered(queue, one);
+        const claimed =
+          verb === "claim" ? (reply as ClaimReply) : (reply as ExchangeReply | undefined)?.claimed;
+        for (const one of claimed?.deliveries ?? []) this.#delivered(queue, one);
         return reply;
       };
       const reply = await arrive();
@@ -159,7 +163,7 @@ class WaitingWorld {
     const broker: Broker & { requests: number } = {
       name: "memory",
       requests: 0,
-      capabilities: new Set([...this.#engine.capabilities].filter((one) => one !== "wake")),
+      capabilities: new Set([...this.#engine.capabilities].filter((one) => !lacks.includes(one))),
       queue: (name, settings) =>
         wrapQueue(
           this.#plant(this.#engine.queue(name, settings)),
