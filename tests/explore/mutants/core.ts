@@ -689,7 +689,7 @@ export const CORE: readonly Mutant[] = [
     name: "progress-ends-no-drain",
     loses: "a drain does not stop its handlers to save their progress",
     file: "src/loop/decide.ts",
-    search: "if (!isShort || job.awaitsSave)",
+    search: " && (!isShort || job.awaitsSave)",
     replace: "",
     tests: [SINGLE_JOBS],
   },
