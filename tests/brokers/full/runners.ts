@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { createJobs } from "../../../runtimes/app/mod.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { cellApp, nothingSeen } from "./cell_app.ts";
+import { WRITES } from "./writes.ts";
 
 const CRON_PAUSE_MS = 1_500;
 /** A cell mostly waits. Many more at once would lose their leases on two cores. */
@@ -58,9 +59,11 @@ export const RUNNERS = {
   /** Each drain has an app of its own, as in a new process. */
   crons(app, { connect }) {
     const seen = nothingSeen();
+    // If a busy machine takes half of a drain from a run, the run is blocked for a minute.
+    const maxTime = WRITES[app.write].workflow ? "10s" : "3s";
     const stop = repeat(async () => {
       const jobs = createJobs({ broker: () => connect(), ...cellApp(app, seen) });
-      await jobs.drain({ budget: { maxTime: "3s" } }).catch((error) => seen.log.push(error.message));
+      await jobs.drain({ budget: { maxTime } }).catch((error) => seen.log.push(error.message));
       await jobs.close();
     });
     return { seen: () => seen, [Symbol.asyncDispose]: stop };
