@@ -29,6 +29,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   depth: 15,
   capacity: 10,
   list: 12,
+  dead: 8,
   growth: 12,
   journals: 2,
   wakes: 2,
