@@ -10,7 +10,6 @@ import { checkedQueue } from "../../../../adapters/kit/checked_queue.ts";
 import { type QueueMethods, wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
 import { SQLITE_CAPABILITIES } from "../../../../adapters/sqlite/capabilities.ts";
 import { OBJECT_BROKER } from "../../../../adapters/sqlite/connection/durable_object_driver.ts";
-import type { JobState } from "../../../../src/broker.ts";
 import {
   ANY_SIGNAL,
   type Broker,
@@ -19,6 +18,7 @@ import {
   type ClaimRequest,
   type ExchangeReply,
   type ExchangeRequest,
+  type JobState,
   type QueueSettings,
   type Settlement,
 } from "../../../../src/broker.ts";
