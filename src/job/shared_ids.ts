@@ -5,8 +5,13 @@
  * @module
  */
 
-
-import { AFTER_HEADER, type BrokerQueue, type FindOptions, type JobState, type PeekedJob } from "../broker.ts";
+import {
+  AFTER_HEADER,
+  type BrokerQueue,
+  type FindOptions,
+  type JobState,
+  type PeekedJob,
+} from "../broker.ts";
 import { UNIQUE_HEADER } from "../define/checked.ts";
 import { ALL_STATES, isUnfinished, UNFINISHED } from "../port/states.ts";
 import { isRun } from "./saved.ts";

@@ -116,17 +116,19 @@ export class UniqueIds {
       return listed;
     });
     const listed = note?.value ?? [];
-    const latest = Math.max(
-      ...arrivals.concat(listed).map((job) => (job.unique === "latest" ? job.sequence : 0)),
-    );
-    const replaced = arrivals.some(({ unique }) => unique === "latest")
-      ? listed.filter(({ sequence }) => sequence < latest)
-      : [];
+    const [own, latest] = [latestOf(arrivals), latestOf([...arrivals, ...listed])];
+    const replaced = own > 0 ? listed.filter(({ sequence }) => sequence < latest) : [];
     const unlisted = arrivals.filter((job) => !listed.some(({ uid }) => uid === job.uid));
     for (const job of unlisted) this.#keptOut.add(job);
-    const cancel = (record: JobRecord): JobRecord => (isWaiting(record) ? cancelled(record, name) : record);
-    const losers = [...replaced, ...unlisted].flatMap(({ uid }) => waiting.get(uid) ?? []);
-    await allEnded(losers.map((entry) => this.#records.change(api, entry, cancel)));
+    const cancelling = [...replaced, ...unlisted].map((job) => {
+      // A job that has begun since a later one's enqueue was not replaced by that one.
+      const mayHaveBegun = job.sequence < own || unlisted.includes(job);
+      const cancel = (record: JobRecord): JobRecord =>
+        isWaiting(record) && (mayHaveBegun || !record.holder) ? cancelled(record, name) : record;
+      const entry = waiting.get(job.uid);
+      return entry && this.#records.change(api, entry, cancel);
+    });
+    await allEnded(cancelling);
   }
 
   async #note(api: JetStreamApi, id: string): Promise<ListedJob[]> {
@@ -151,6 +153,11 @@ export class UniqueIds {
 
 function isWaiting({ state }: JobRecord): boolean {
   return state === "ready" || state === "delayed";
+}
+
+/** Returns the sequence of the last job that replaces others, or 0. */
+function latestOf(jobs: readonly ListedJob[]): number {
+  return Math.max(0, ...jobs.map(({ unique, sequence }) => (unique === "latest" ? sequence : 0)));
 }
 
 function noteKey(id: string): string {

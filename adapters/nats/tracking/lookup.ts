@@ -14,7 +14,7 @@ import type { UniqueIds } from "../ids/unique_ids.ts";
 import { hasOwnId, identifyStored, type Location } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
-import { isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
+import { isSettling, isTracked, type JobRecord, jobRecordKey, trailOf, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
 import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
@@ -46,6 +46,13 @@ export type FoundNatsJob = { readonly state: JobState } & (
 /** True for the lookups of `maxDelay` and of a schedule that skips overlaps. Their jobs all have records. */
 function needsNoScan(id: string, states: readonly JobState[]): boolean {
   return states.join() === (isOccurrenceId(id) ? "held,ready,delayed" : "delayed,ready");
+}
+
+/** Returns the last job with `unique` that has not begun. It came after those that have. */
+function successorAmong(jobs: readonly TrackedJob[]): TrackedJob | undefined {
+  const firstSequence = ({ entry }: TrackedJob): number => trailOf(entry.value)[0]?.sequence ?? 0;
+  const waiting = jobs.filter(({ entry }) => entry.value.unique && !entry.value.holder);
+  return waiting.sort((a, b) => firstSequence(a) - firstSequence(b)).at(-1);
 }
 
 export class Lookup {
@@ -132,11 +139,9 @@ export class Lookup {
       const some = all.flatMap((one) => (one?.state === state && states.includes(state) ? one : []));
       return newestFirst && (state === "held" || state === "dead") ? some.reverse() : some;
     };
-    const [first, ...others] = UNFINISHED.flatMap(tracked);
-    // A job with `unique` that has not begun came after those that have.
-    const successor =
-      newestFirst && others.findLast(({ entry }) => entry.value.unique && !entry.value.holder);
-    const unfinished = successor || (first && { ...first, others });
+    const live = UNFINISHED.flatMap(tracked);
+    const [first, ...others] = live;
+    const unfinished = (newestFirst && successorAmong(live)) || (first && { ...first, others });
     const needsOnlyRecords = needsNoScan(id, states) || (isFurther && !states.includes("done"));
     if (unfinished !== undefined || needsOnlyRecords) return unfinished;
 

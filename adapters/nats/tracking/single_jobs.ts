@@ -134,7 +134,9 @@ export class NatsSingleJobs {
     const jobs = [found, ...((which === "all" && found.others) || [])];
     const states = await allEnded(jobs.map((job) => this.#cancelTracked(api, job, which)));
     const was = ALL_STATES.find((state) => states.includes(state));
-    return was ?? (which === "dead" ? undefined : this.cancel(api, id, which));
+    // A job with `unique` that has just ended may have a successor.
+    const isMissed = was === undefined || (was === "done" && found.entry.value.unique);
+    return isMissed && which !== "dead" ? this.cancel(api, id, which) : was;
   }
 
   /** Returns the state that the job was in, or undefined if it was taken, has died or was redriven since. */
