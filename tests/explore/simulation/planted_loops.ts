@@ -108,6 +108,18 @@ export const PLANTED_LOOPS: readonly PlantedLoop[] = [
     }),
   },
   {
+    name: "claims ahead after a reply that has emptied the queue",
+    breaks: "claimWithoutSlot",
+    showsIn: hasWorkers,
+    requests: (queue) =>
+      wrapQueue(queue, (original) => ({
+        exchange: async (request) => {
+          const { claimed, ...reply } = await original.exchange(request);
+          return { ...reply, claimed: claimed?.deliveries.length ? { ...claimed, nextDueMs: 0 } : claimed };
+        },
+      })),
+  },
+  {
     name: "retries a job that succeeded",
     breaks: "successRejected",
     showsIn: hasWorkers,

@@ -20,6 +20,7 @@ const SLICED: Readonly<Record<string, readonly string[]>> = {
 /** The folders and files of `tests` in each part. The first match counts, and the rest is in `core`. */
 const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   ai: ["surfaces/ai"],
+  simulation: ["explore/simulation/defaults.test.ts"],
   scenarios: ["brokers/scenarios", "explore/simulation"],
   redis: ["brokers/redis"],
   "full-nats": ["brokers/full/nats_drains.test.ts", "brokers/full/nats_returned.test.ts"],
