@@ -119,7 +119,7 @@ export interface HandlerOptions {
   readonly onFailure?: QueueRef;
   /**
    * Whether the next claim may be sent while jobs of the last one still run. This hides the network's
-   * latency. Default true.
+   * latency. Default true, but false in a drain if `maxAttempts` is below 3.
    */
   readonly claimAhead?: boolean;
   /**
@@ -233,7 +233,7 @@ const HANDLER = options({
   keepDone: v.optional(KEEP_DONE),
   keepDead: v.optional(KEEP_DEAD),
   onFailure: v.optional(FAILURE_QUEUE),
-  claimAhead: v.optional(flag, true),
+  claimAhead: v.optional(flag),
   renew: v.optional(flag, true),
 });
 
@@ -275,6 +275,8 @@ export interface ResolvedOptions {
   /** @internal Called with each queue that the handler enqueues to. */
   readonly warnIfUndeclared?: ((queue: Pick<QueueRef, "name">) => void) | undefined;
   readonly claimAhead: boolean;
+  /** @internal False if only a worker may claim ahead. */
+  readonly claimAheadInDrains: boolean;
   readonly renew: boolean;
   readonly batchSize: number;
   /** How long a batch waits for more jobs, in milliseconds. */
@@ -334,7 +336,9 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     ...(given.keepDead && { keepDead: given.keepDead }),
     ...(given.onFailure && { onFailure: given.onFailure }),
     ...(!given.keyOptional && Object.values(rules.perKey ?? {}).some(Boolean) && { expectsKeys: true }),
-    claimAhead: given.claimAhead && !startsAtOnce && !isLimited,
+    claimAhead: given.claimAhead !== false && !startsAtOnce && !isLimited,
+    // Hosts kill drains. That would take the only retry of each job that was claimed ahead.
+    claimAheadInDrains: given.claimAhead ?? maxAttempts > 2,
     renew,
     batchSize,
     batchWaitMs,

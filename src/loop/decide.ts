@@ -296,10 +296,11 @@ function claimAheadAt(queue: QueueState, now: number): number {
   return inMs === undefined || claimsOnlyForFreeSlots(queue, now) ? NEVER : now + inMs;
 }
 
-/** True for a drain that might not get to further jobs, or would keep them waiting behind a slow one. */
+/** True for a drain that may not claim ahead, would keep jobs behind a slow one, or might not get to them. */
 function claimsOnlyForFreeSlots(queue: QueueState, now: number): boolean {
-  const { budget } = queue.worker;
-  return budget !== undefined && (hasFixedPrefetch(queue.options) || !budget.isAmple(queue, now));
+  const { options, worker } = queue;
+  if (worker.budget === undefined) return false;
+  return !options.claimAheadInDrains || hasFixedPrefetch(options) || !worker.budget.isAmple(queue, now);
 }
 
 /** True if a claim could reach the broker before the verdicts, and so take newer jobs than those released. */

@@ -11,6 +11,8 @@ export interface LoopOptions extends ClaimOptions {
   /** The most jobs of one handler call, and how long a worker waits for that many. */
   readonly batchSize: number;
   readonly batchWaitMs: number;
+  /** False if only a worker may claim ahead. */
+  readonly claimAheadInDrains: boolean;
   /** How long a handler may run before it is aborted. */
   readonly timeoutMs: number | undefined;
   /** How long a verdict may wait for a request that takes it along. */

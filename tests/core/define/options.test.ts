@@ -44,6 +44,7 @@ describe("the default options", () => {
       pollMaxMs: 5_000,
       safetyPollMs: 40_000,
       claimAhead: true,
+      claimAheadInDrains: true,
       renew: true,
       batchSize: 1,
       batchWaitMs: 0,

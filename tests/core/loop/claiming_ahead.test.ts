@@ -104,6 +104,14 @@ class DistantQueue extends World {
   }
 }
 
+test("a worker claims ahead for jobs with two attempts", async () => {
+  const world = new DistantQueue(8, { maxAttempts: 2 });
+  await world.add(200, { body: "300" });
+  await world.startDefinition(world.worker);
+  await world.untilEmpty();
+  expect(world.busyShareFrom(50)).toBeGreaterThan(0.95);
+});
+
 describe("slow jobs", () => {
   test("are not claimed ahead only to be released, and quick ones are claimed ahead again", async () => {
     const world = new DistantQueue(50);
@@ -168,6 +176,22 @@ describe("a drain with an ample budget", () => {
     };
     expect(await drained(world, world.worker)).toMatchObject({ acked: 300 });
     expect(Math.max(...inHand)).toBe(8);
+  });
+
+  test.each([
+    [{ maxAttempts: 2 }, 8],
+    [{ maxAttempts: 2, claimAhead: true }, 16],
+    [{ maxAttempts: 3 }, 16],
+  ])("with %j and eight slots, a kill can cost %d jobs an attempt", async (options, most) => {
+    const world = new DistantQueue(8, options);
+    await world.add(200, { body: "300" });
+    const inHand = [];
+    world.broker.fault = ({ claim }) => {
+      const received = world.told("claimed").reduce((sum, { got }) => sum + got, 0);
+      if (claim) inHand.push(received - world.told("finished").length + claim.max);
+    };
+    await drained(world, world.worker);
+    expect(Math.max(...inHand)).toBe(most);
   });
 
   test("releases no slow jobs", async () => {

@@ -103,7 +103,7 @@ export function simulatedHandler(
     settleWithinMs: plan.settleWithinMs,
     pollMs: { min: least, max: most },
     safetyPollMs: plan.safetyPollMs,
-    claimAhead: plan.claimAhead,
+    ...(plan.claimAhead ? {} : { claimAhead: false }),
     ...(plan.timeoutMs === undefined ? {} : { timeoutMs: plan.timeoutMs }),
     ...(plan.keepDone ? { keepDone: {} } : {}),
     ...(plan.maxDead === undefined ? {} : { keepDead: { most: plan.maxDead } }),

@@ -78,11 +78,11 @@ export function slotOf({ model }: QueueWatch, { delivery }: Received): Slot | un
 }
 
 /** True if a claim may be sent: with a free slot, or for the one batch ahead. */
-export function checkRoom(queue: QueueWatch, request: ClaimRequest, isTight: boolean, fail: Fail): void {
+export function checkRoom(queue: QueueWatch, request: ClaimRequest, needsSlot: boolean, fail: Fail): void {
   const { plan, waiting, running, lastAsked, lastGot } = queue;
   if (running.size < plan.concurrency && waiting === 0) return;
   const where = `asked for ${request.max} with ${running.size} running and ${waiting} waiting`;
-  if (isTight) return fail("aheadInDrain", where);
+  if (needsSlot) return fail("aheadInDrain", where);
   if (!plan.claimAhead || lastGot < lastAsked) return fail("claimWithoutSlot", where);
   // One batch ahead at most, so the waiting jobs are the rest of the last batch.
   if (waiting >= Math.max(lastAsked, plan.batchSize)) fail("claimWithoutSlot", where);
