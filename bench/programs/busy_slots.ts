@@ -22,6 +22,8 @@ interface Backlog {
   readonly isUneven?: boolean;
   /** True if a job spends its time in a request, which takes a connection. Otherwise it sleeps. */
   readonly isCall?: boolean;
+  /** Makes it a batch handler, whose calls each take the time of one job. */
+  readonly batchSize?: number;
   /** The jobs are dealt out among so many keys. */
   readonly keys?: number;
   readonly limits?: object;
@@ -45,6 +47,7 @@ const CASES: Readonly<Record<string, Backlog>> = {
   "uneven 300 ms, 16 slots": { ...UNEVEN, slots: 16, ms: 300 },
   "uneven calls, 4 slots": { ...UNEVEN, slots: 4, isCall: true },
   "uneven, 50 slots": { ...UNEVEN, slots: 50 },
+  "batches of 20": { slots: 8, ms: 100, batchSize: 20 },
   "uneven, one key": { ...UNEVEN, keys: 1 },
   "uneven, three keys": { ...UNEVEN, keys: 3 },
   "uneven, one key, perKey.running": { ...UNEVEN, keys: 1, limits: { perKey: { running: 8 } } },
@@ -84,10 +87,12 @@ async function firstStart(app: App, key?: string): Promise<number> {
 }
 
 async function measure(setup: Setup, backlog: Backlog): Promise<Record<string, number>> {
-  const { slots, ms, isUneven, isCall, keys, limits } = backlog;
-  const queues = { work: { handler: "printed", concurrency: slots, limits } };
+  const { slots, ms, isUneven, isCall, batchSize, keys, limits } = backlog;
+  const handler = batchSize ? { handler: "printedBatch", batchSize } : { handler: "printed" };
+  const queues = { work: { ...handler, concurrency: slots, limits } };
   await using app = await deploy("queues_worker.ts", setup, { queues });
-  const length = Number(flags.jobs ?? 4 * slots + ((WARM_UP_MS + measuredMs + 4_000) * slots) / ms);
+  const calls = 4 * slots + ((WARM_UP_MS + measuredMs + 4_000) * slots) / ms;
+  const length = Number(flags.jobs ?? calls * (batchSize ?? 1));
   const jobs = Array.from({ length }, (_, n) => {
     const ownMs = isUneven ? -ms * Math.log(uneven(n, 1, 0)) : ms;
     return { body: isCall ? { name: n, ms: ownMs } : { sleepMs: ownMs }, key: keys && `k${n % keys}` };

@@ -65,8 +65,8 @@ export interface HandlerOptions {
    * but at most 16 jobs. `{ auto: 1000 }` allows more, for tiny jobs over a slow connection. A claim always
    * asks for as many jobs as there are free slots.
    *
-   * Default `batchSize` for a batch handler. Otherwise `"auto"`, or 1 if `maxAttempts` is 1, or if `limits`
-   * has `running`, `rate` or `perKey.rate`.
+   * By default, a batch handler claims one batch for each free slot. For other handlers the default is
+   * `"auto"`, or 1 if `maxAttempts` is 1, or if `limits` has `running`, `rate` or `perKey.rate`.
    */
   readonly prefetch?: number | "auto" | { readonly auto: number };
   /** The number of attempts before a job becomes a dead letter. Default 5. */
@@ -253,6 +253,8 @@ export interface ResolvedOptions {
   /** @internal The handler's own `concurrency`, if several drains divide it. */
   readonly totalConcurrency?: number;
   readonly prefetch: number | "auto";
+  /** @internal True if a number as `prefetch` counts for each slot. That is the default of a batch handler. */
+  readonly isPrefetchPerSlot: boolean;
   /** The most jobs per slot that `prefetch: "auto"` asks for. Undefined for the rule's own ceiling. */
   readonly autoCeiling: number | undefined;
   readonly maxAttempts: number;
@@ -324,6 +326,7 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
   return Object.freeze<ResolvedOptions>({
     concurrency: given.concurrency,
     prefetch,
+    isPrefetchPerSlot: batchSize > 1 && given.prefetch === undefined,
     autoCeiling: typeof wanted === "object" ? wanted.auto : undefined,
     maxAttempts,
     retryDelayMs: typeof backoff === "function" ? backoff : resolveBackoff(backoff, handler.options, purpose),

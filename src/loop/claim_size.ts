@@ -30,6 +30,8 @@ export interface ClaimOptions {
   readonly concurrency: number;
   /** A fixed size of claims, raised to the number of free slots, or `"auto"` for the 250 ms rule. */
   readonly prefetch: number | "auto";
+  /** True if a fixed size counts for each slot, as a batch handler's default of one batch does. */
+  readonly isPrefetchPerSlot: boolean;
   /** The most jobs per slot that the rule asks for. Undefined for its own ceiling. */
   readonly autoCeiling: number | undefined;
   /** True if a claim may be sent before a slot is free, to hide the round trip. */
@@ -91,7 +93,7 @@ export class ClaimSize {
     return this.#roundTripsMs.length === 0 ? undefined : Math.max(...this.#roundTripsMs);
   }
 
-  /** The size of the last claim. With `prefetch: "auto"` it is counted per free slot. */
+  /** The size of the last claim. It is counted per free slot, unless the user gave a number as `prefetch`. */
   get prefetch(): number {
     return this.#prefetch;
   }
@@ -103,11 +105,31 @@ export class ClaimSize {
     return this.#lastClaimGot >= this.#lastClaimAsked;
   }
 
-  /** Returns how many jobs to ask for with this many slots to fill. */
-  jobsToClaim(slots: number): number {
-    const { prefetch } = this.#options;
+  /**
+   * Returns how many jobs to ask for with this many slots to fill.
+   *
+   * @param room The most jobs that the broker would deliver. It must not split a batch.
+   */
+  jobsToClaim(slots: number, room: number = Number.POSITIVE_INFINITY): number {
+    const { prefetch, isPrefetchPerSlot } = this.#options;
     this.#prefetch = prefetch === "auto" ? this.#autoPrefetch.size() : prefetch;
-    return prefetch === "auto" ? this.#prefetch * slots : Math.max(prefetch, slots);
+    if (prefetch === "auto") return this.#prefetch * slots;
+    if (!isPrefetchPerSlot) return Math.max(prefetch, slots);
+    return prefetch * Math.min(slots, Math.max(1, Math.floor(room / prefetch)));
+  }
+
+  /**
+   * Returns how many slots a claim ahead is for. Whole batches are claimed only for the slots that are free
+   * within two round trips, because many of them would otherwise be released.
+   *
+   * With calls of 400 ms and a round trip of 50 ms, those are the free slots and two of eight busy ones.
+   */
+  slotsAhead(running: number): number {
+    const { concurrency, isPrefetchPerSlot } = this.#options;
+    if (!isPrefetchPerSlot) return concurrency;
+    const callMs = (this.#prefetch * this.#recentWorkMs) / Math.max(1, this.#recentJobs);
+    const endingShare = Math.min(1, (2 * (this.#roundTripMs ?? 0)) / Math.max(1, callMs));
+    return concurrency - running + Math.ceil(running * endingShare);
   }
 
   /**

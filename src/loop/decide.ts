@@ -220,7 +220,7 @@ function slotWaitEndsAt({ waiting, options, freeSlots }: QueueState): number {
   return first === undefined ? NEVER : first.lease.receivedAt + MAX_WAIT_FOR_SLOT_MS;
 }
 
-/** True if claimed jobs wait for a slot however long that takes. One batch is only the default of batches. */
+/** True if claimed jobs wait for a slot however long that takes. A `prefetch` of one batch does not ask for that. */
 function hasFixedPrefetch({ prefetch, batchSize }: LoopOptions): boolean {
   return prefetch !== "auto" && !(batchSize > 1 && prefetch === batchSize);
 }
@@ -330,13 +330,14 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   if (held > 0 && heldBytes >= queue.maxBytes) return undefined;
   // A claim ahead is for the time when the running handlers have ended.
   const isAhead = queue.freeSlots === 0 || (queue.calls.size > 0 && claimAheadAt(queue, now) <= now);
-  const free = isForLastChance ? 1 : isAhead ? queue.options.concurrency : queue.freeSlots;
+  const free = isForLastChance ? 1 : isAhead ? claimSize.slotsAhead(queue.calls.size) : queue.freeSlots;
   const slots = budget?.slotsToFill(queue, free, now) ?? free;
   if (slots === 0) return undefined;
+  const room = Math.min(limits.maxBatch, limits.maxInFlight - held);
   // One slow job would shrink the claims to one job. A drain has too few requests to let them grow again.
-  const wantedHere = isForLastChance ? 1 : queue.jobsToReclaim || claimSize.jobsToClaim(slots);
+  const wantedHere = isForLastChance ? 1 : queue.jobsToReclaim || claimSize.jobsToClaim(slots, room);
   const missing = queue.isFillingBatch(now) ? Math.max(1, wantedHere - queue.waiting.length) : wantedHere;
-  const wanted = Math.min(missing, limits.maxBatch, limits.maxInFlight - held);
+  const wanted = Math.min(missing, room);
   if (wanted < 1) return undefined;
   const max = budget === undefined ? wanted : budget.roomToClaim(queue, wanted, now);
   if (max === "renewLimits") return { kind: max };

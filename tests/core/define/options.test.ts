@@ -34,6 +34,7 @@ describe("the default options", () => {
     expect(resolve({})).toEqual({
       concurrency: 1,
       prefetch: "auto",
+      isPrefetchPerSlot: false,
       autoCeiling: undefined,
       maxAttempts: 5,
       retryDelayMs: { baseMs: 1_000, maxMs: 600_000 },

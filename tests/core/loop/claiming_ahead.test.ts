@@ -112,6 +112,41 @@ test("a worker claims ahead for jobs with two attempts", async () => {
   expect(world.busyShareFrom(50)).toBeGreaterThan(0.95);
 });
 
+describe.each(["worker", "drain"])("a batch handler with eight slots in a %s", (runner) => {
+  /** Runs 3,000 jobs in batches of 20, whose calls take 100 ms. */
+  async function ranBatches(options = {}, link = {}) {
+    const world = new DistantQueue(8, {}, link);
+    const sizes = [];
+    const handle = (batch) => {
+      sizes.push(batch.length);
+      world.spans.push([world.platform.now(), world.platform.now() + 100]);
+      return world.platform.sleep(100);
+    };
+    const work = queue("work").handleBatch(handle, { batchSize: 20, concurrency: 8, ...options });
+    const worker = createJobs({ queues: [work], log() {} }).worker();
+    await world.add(3_000);
+    await (runner === "drain" ? drained(world, worker) : world.startDefinition(worker));
+    await world.untilEmpty();
+    const asked = world.told("claimed").map((claim) => claim.asked);
+    return { busy: world.busyShareFrom(20), released: world.released, sizes, mostAsked: Math.max(...asked) };
+  }
+
+  test.each([true, false])("keeps them busy (exchange: %j)", async (exchange) => {
+    const { busy, released, sizes } = await ranBatches({}, { exchange });
+    expect(busy).toBeGreaterThan(0.95);
+    expect([released, sizes.length]).toEqual([0, 150]);
+  });
+
+  test("gets only full batches from a broker that limits its claims", async () => {
+    const { sizes, mostAsked } = await ranBatches({}, { limits: { maxBatch: 50 } });
+    expect([mostAsked, ...new Set(sizes)]).toEqual([40, 20]);
+  });
+
+  test.each([20, 50])("claims %d jobs if that is its prefetch", async (prefetch) => {
+    expect((await ranBatches({ prefetch })).mostAsked).toBe(prefetch);
+  });
+});
+
 describe("slow jobs", () => {
   test("are not claimed ahead only to be released, and quick ones are claimed ahead again", async () => {
     const world = new DistantQueue(50);

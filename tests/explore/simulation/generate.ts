@@ -80,7 +80,16 @@ export function generatePlan(seed: number): Plan {
     tending: calm ? [] : tendingPlans(dice, queues.length, calmMs),
     faults: calm ? [] : faultPlans(dice, calmMs, workers.length, drains.length, queues),
   };
-  return withLimits(withSingleJobs(fitting(calm ? plan : withEpisode(dice, plan))));
+  return withDefaultBatches(withLimits(withSingleJobs(fitting(calm ? plan : withEpisode(dice, plan)))));
+}
+
+/** Leaves out the `prefetch` of some batch handlers. */
+function withDefaultBatches(plan: Plan): Plan {
+  const dice = new Dice(plan.seed, "batches");
+  const queues = plan.queues.map((queue) =>
+    queue.batchSize > 1 && dice.chance(0.4) ? { ...queue, prefetch: undefined } : queue,
+  );
+  return { ...plan, queues };
 }
 
 function lacking(dice: Dice): Capability[] {
@@ -274,7 +283,7 @@ function fitting(plan: Plan): Plan {
   const queues = plan.queues.map((queue) => ({
     ...queue,
     concurrency: Math.min(queue.concurrency, most),
-    prefetch: queue.prefetch === "auto" ? queue.prefetch : Math.min(queue.prefetch, most),
+    prefetch: typeof queue.prefetch === "number" ? Math.min(queue.prefetch, most) : queue.prefetch,
     batchSize: Math.min(queue.batchSize, most),
   }));
   return { ...plan, queues };

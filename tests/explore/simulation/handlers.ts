@@ -95,7 +95,7 @@ export function simulatedHandler(
   const [least, most] = plan.pollMs;
   const options = {
     concurrency: plan.concurrency,
-    prefetch: plan.prefetch,
+    ...(plan.prefetch === undefined ? {} : { prefetch: plan.prefetch }),
     maxAttempts: plan.maxAttempts,
     backoff: { baseMs: plan.backoffMs, maxMs: plan.backoffMs * 4 },
     leaseMs: plan.leaseMs,

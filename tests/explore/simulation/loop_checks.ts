@@ -91,8 +91,8 @@ export function checkRoom(queue: QueueWatch, request: ClaimRequest, needsSlot: b
 /** True if the jobs in hand are within the limits. */
 export function checkHeld(queue: QueueWatch, maxInFlight: number, fail: Fail): void {
   const { plan } = queue;
-  const perClaim =
-    plan.prefetch === "auto" ? 16 * plan.concurrency : Math.max(plan.prefetch, plan.concurrency);
+  const { prefetch = plan.batchSize * plan.concurrency } = plan;
+  const perClaim = prefetch === "auto" ? 16 * plan.concurrency : Math.max(prefetch, plan.concurrency);
   const bound = 2 * perClaim + plan.concurrency * plan.batchSize;
   let held = 0;
   for (const one of queue.received.values())

@@ -38,7 +38,8 @@ export interface QueuePlan {
   readonly leaseMs: number;
   readonly requestTimeoutMs: number;
   readonly concurrency: number;
-  readonly prefetch: number | "auto";
+  /** Undefined for the default of a batch handler, which is one batch for each slot. */
+  readonly prefetch: number | "auto" | undefined;
   /** 1 for a handler of single jobs. */
   readonly batchSize: number;
   readonly maxAttempts: number;

@@ -72,7 +72,7 @@ export class TimedChecks {
     this.mayRelease ||= suspect;
     if (suspect && this.#around.isCalmCron) this.#fail("attemptLost", `job ${id} came as a suspect`);
     // One batch is the default of a handler of batches, and no choice of the user.
-    const { prefetch, batchSize } = queue.plan;
+    const { batchSize, prefetch = batchSize } = queue.plan;
     const isChosen = prefetch !== "auto" && (batchSize === 1 || prefetch !== batchSize);
     if (isChosen || this.#claims.has(leaseId)) return;
     this.#claims.add(leaseId);

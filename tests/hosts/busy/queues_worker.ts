@@ -54,6 +54,7 @@ const HANDLERS = {
   job: (one, given) => one.handle(work, given),
   timed: (one, given) => one.handle(timedWork, given),
   printed: (one, given) => one.handle(printedWork, given),
+  printedBatch: (one, given) => one.handleBatch(([first]) => printedWork(first), given),
   usesJobs: (one, given) => one.handle(useJobs, given),
   step: (one, { timeout, ...given }) =>
     one.workflow((run) => run.step("call", () => callService(one.name, run.body), { timeout }), given),
