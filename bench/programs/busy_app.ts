@@ -44,6 +44,7 @@ async function measure(setup: Setup): Promise<[string, Record<string, number>]> 
     ...Object.fromEntries(waits),
     "busy slots: summaries, %": 100 * figures.busyShare.summaries,
     "busy slots: webhooks, %": 100 * figures.busyShare.webhooks,
+    "busy slots: events, %": 100 * figures.busyShare.events,
     "slow calls at once": figures.slowCallsAtOnce,
     "slow calls ended while a mail waited": figures.slowCallsBeforeMail,
     "mails in 0.5 s, alone": figures.mailBurst.alone,

@@ -67,6 +67,7 @@ export function createQueueHandler<Env>(
   const retentionMs = validateValue("retentionMs", RETENTION_FIELDS.retentionMs, options.retentionMs);
   const retention = new Retention({ plan, retentionMs });
   if (typeof options.definition !== "function") checkedDefinition(options.definition, undefined);
+  const batchMemos = new Map<string, string>();
 
   return async (batch, env, ctx) => {
     const definition = checkedDefinition(options.definition, env);
@@ -88,9 +89,11 @@ export function createQueueHandler<Env>(
     const platform = workersPlatform({ ctx, plan, trigger: "queue", limits });
     // Cloudflare delivers retries in later batches, and has chosen the size of this one.
     const budget = { maxWaitMs: 0, maxJobs: Number.MAX_SAFE_INTEGER };
+    // A memo lets batches start larger. It could only hold single jobs back, which costs them an attempt here.
+    const memos = queue.options.batchSize > 1 ? batchMemos : new Map<string, string>();
     try {
       const deps = { broker: jobs.broker, platform, log, on, budget };
-      const { released, stopped } = await hostedDrain(worker, deps, { remembers: false });
+      const { released, stopped } = await hostedDrain(worker, deps, { memos });
       const unfinished = released + jobs.left;
       if (unfinished > 0) {
         const why = `The invocation's ${stopped === "time" ? "time was" : "requests were"} used up`;

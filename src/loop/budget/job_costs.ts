@@ -3,7 +3,7 @@
  *
  * Claims are sized by the usual job. Starts are planned with the costliest recent one, which may still be
  * running. A lone extreme one is left out (peak.ts). The first jobs to end are the cheapest, so a guess stands
- * in until enough of them have ended.
+ * in until enough of them have ended. For a batch handler, call_costs.ts says what each further job adds.
  *
  * Some requests are hidden from a drain, such as chains of redirects and calls of bindings. They only show
  * when the platform refuses a request although the budget has room. The drain then assumes more of them per
@@ -15,6 +15,7 @@
 import type { EarlierJobStats } from "../claim_size.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { HandlerCall } from "../records.ts";
+import { CallCosts } from "./call_costs.ts";
 import { fromMemo, type Memo, queueOrderIn, toMemo, withQueueOrder } from "./memo.ts";
 import { hasOutlier, joinPeaks, NO_PEAK, type Peak } from "./peak.ts";
 import type { CallCost, DrainLimits } from "./planning.ts";
@@ -28,7 +29,7 @@ const HIDDEN_REQUESTS = { least: 0.1, most: 16, kept: 0.98 } as const;
  * zero while `jobs` jobs end. Only some of them may be from earlier drains, because handlers change.
  */
 const REQUEST_GUESS = { requests: 8, share: 1 / 6, jobs: 16, earlierJobs: 10 } as const;
-/** The costliest call counts with at most this share of the budget. A batch can shrink instead. */
+/** The costliest call counts with at most this share of the budget. A batch can usually shrink instead. */
 const MAX_PEAK_SHARE = { job: 1 / 2, batch: 1 / 5 } as const;
 /** The share of an earlier drain's costliest call that is kept, so that an extreme one is forgotten. */
 const PEAK_DECAY = { perJob: 0.99, leastPerDrain: 0.8 } as const;
@@ -48,9 +49,6 @@ export class JobCosts {
   finishedJobs = 0;
   /** True if a job could not start for lack of requests, at least for a while. */
   lackedRequests = false;
-  /** The time per job in the largest batch, in milliseconds. In small ones, the call's own time distorts it. */
-  msPerBatchedJob: number | undefined;
-  #largestBatch = 2;
   #expectedRequests = 0;
   readonly #limits: DrainLimits;
   readonly #queueOrder: number[] | undefined;
@@ -59,14 +57,22 @@ export class JobCosts {
   /** The costliest calls that have ended in this drain, and in earlier ones. */
   readonly #peak = { ms: NO_PEAK, requests: NO_PEAK };
   readonly #earlierPeak: { readonly ms: Peak; readonly requests: Peak };
-  /** The most that a call of this drain has cost for each of its jobs. No batch can shrink below one job. */
-  readonly #peakPerJob = { ms: 0, requests: 0 };
+  readonly #calls: { readonly ms: CallCosts; readonly requests: CallCosts };
 
   constructor(memo: string | undefined, limits: DrainLimits) {
     this.#limits = limits;
     this.earlier = fromMemo(memo);
     this.#queueOrder = queueOrderIn(memo);
-    const { peak = { ms: 0, requests: 0 }, second = peak } = this.earlier ?? {};
+    const {
+      peak = { ms: 0, requests: 0 },
+      second = peak,
+      jobsPerCall,
+      requestsPerJob = 0,
+    } = this.earlier ?? {};
+    const perCall = jobsPerCall
+      ? { jobs: jobsPerCall, cost: Math.round(jobsPerCall * requestsPerJob) }
+      : undefined;
+    this.#calls = { ms: new CallCosts(), requests: new CallCosts(perCall) };
     this.#earlierPeak = { ms: [peak.ms, second.ms], requests: [peak.requests, second.requests] };
     const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN_REQUESTS.kept;
     this.hiddenPerJob = limits.requestsPerJob ?? (hidden < HIDDEN_REQUESTS.least ? 0 : hidden);
@@ -75,7 +81,13 @@ export class JobCosts {
 
   /** The requests of a usual job in this drain. */
   get usualRequests(): number | undefined {
-    return this.#averageRequests === undefined ? undefined : this.#averageRequests + this.hiddenPerJob;
+    if (this.#averageRequests === undefined) return undefined;
+    return (this.#calls.requests.perBatchedJob ?? this.#averageRequests) + this.hiddenPerJob;
+  }
+
+  /** True if a call makes about the same number of requests, whatever its size. */
+  get areRequestsPerCall(): boolean {
+    return this.#calls.requests.perCall !== undefined;
   }
 
   /** Returns the time of a usual job in this drain, in milliseconds, leaving out a lone extreme one. */
@@ -101,11 +113,10 @@ export class JobCosts {
   plannedMs(queue: QueueState, runningMs: Peak): CallCost {
     const peak = this.#costliest(queue, "ms", runningMs);
     const ownAverageMs = this.usualMs(queue);
-    const { maxMs } = this.#limits;
-    const jobMs = Math.min(this.#peakPerJob.ms, peak, maxMs * MAX_PEAK_SHARE.job);
+    const calls = this.#calls.ms;
     return {
-      first: Math.max(ownAverageMs ?? 0, jobMs, cappedPeak(peak, maxMs, queue)),
-      further: BATCH_SLOWDOWN * (this.msPerBatchedJob ?? ownAverageMs ?? this.earlier?.averageMs ?? 0),
+      first: Math.max(ownAverageMs ?? 0, smallestCall(queue, calls, peak, this.#limits.maxMs)),
+      further: BATCH_SLOWDOWN * (calls.perBatchedJob ?? ownAverageMs ?? this.earlier?.averageMs ?? 0),
     };
   }
 
@@ -118,9 +129,13 @@ export class JobCosts {
     // A handler that has never made a request needs no guess.
     const doubt = peak === 0 && known > 0 ? 0 : 1 - known / REQUEST_GUESS.jobs;
     const guess = Math.floor(Math.min(maxGuess, maxRequests * REQUEST_GUESS.share) * doubt);
-    const perJob = Math.min(this.#peakPerJob.requests, peak, maxRequests * MAX_PEAK_SHARE.job);
-    const further = Math.max(guess, perJob, this.#averageRequests ?? this.earlier?.requestsPerJob ?? 0);
-    return { first: Math.max(further, cappedPeak(peak, maxRequests, queue)), further };
+    const calls = this.#calls.requests;
+    const perJob = Math.min(calls.peakPerJob, peak, maxRequests * MAX_PEAK_SHARE.job);
+    const alone = Math.max(guess, perJob, this.#averageRequests ?? this.earlier?.requestsPerJob ?? 0);
+    const first = Math.max(alone, smallestCall(queue, calls, peak, maxRequests));
+    if (calls.perCall !== undefined) return { first, further: calls.perBatchedJob as number };
+    // Otherwise a batch may hold only costly jobs, and one cheap batch does not disprove the last drain.
+    return { first, further: Math.max(alone, Math.min(maxGuess, this.earlier?.requestsPerJob ?? 0)) };
   }
 
   /** Returns how many more requests the queue's running calls may make. */
@@ -155,12 +170,9 @@ export class JobCosts {
     this.#averageRequests = Math.max(each, known + SMOOTHING * (each - known));
     this.#peak.ms = joinPeaks(this.#peak.ms, [ms, 0]);
     this.#peak.requests = joinPeaks(this.#peak.requests, [requests, 0]);
-    this.#peakPerJob.ms = Math.max(this.#peakPerJob.ms, ms / held.length);
-    this.#peakPerJob.requests = Math.max(this.#peakPerJob.requests, each);
+    this.#calls.ms.note(held.length, ms, wasCutShort);
+    this.#calls.requests.note(held.length, requests, wasCutShort);
     if (!wasCutShort) this.finishedJobs += held.length;
-    if (held.length < this.#largestBatch) return;
-    this.#largestBatch = held.length;
-    this.msPerBatchedJob = ms / held.length;
   }
 
   /** Plans with at least this many requests, until a job that an earlier drain cut short has shown its cost. */
@@ -177,8 +189,9 @@ export class JobCosts {
   /** Returns the queue's next memo, or undefined if nothing is known. */
   memo(measured: EarlierJobStats): string | undefined {
     const { earlier, needsWholeBudget } = this;
+    const { perBatchedJob, perCall } = this.#calls.requests;
     const requestsPerJob =
-      this.#averageRequests ?? earlier?.requestsPerJob ?? (needsWholeBudget ? 0 : undefined);
+      perBatchedJob ?? this.#averageRequests ?? earlier?.requestsPerJob ?? (needsWholeBudget ? 0 : undefined);
     if (requestsPerJob === undefined) return undefined;
     const { maxMs, maxRequests, requestsPerJob: declared } = this.#limits;
     const share = Math.max(PEAK_DECAY.leastPerDrain, PEAK_DECAY.perJob ** this.finishedJobs);
@@ -193,8 +206,10 @@ export class JobCosts {
     const hasLone = hasOutlier(ms, maxMs) || hasOutlier(requests, maxRequests);
     const second = hasLone ? { ms: ms[1], requests: requests[1] } : undefined;
     const hiddenPerJob = declared === undefined ? this.hiddenPerJob : 0;
+    const averageMs = this.#calls.ms.perBatchedJob ?? measured.averageMs;
+    const perJob = { averageMs, requestsPerJob, hiddenPerJob };
     return withQueueOrder(
-      toMemo({ ...measured, requestsPerJob, hiddenPerJob, needsWholeBudget, peak, second }),
+      toMemo({ ...measured, ...perJob, jobsPerCall: perCall?.jobs, needsWholeBudget, peak, second }),
       this.#queueOrder,
     );
   }
@@ -204,6 +219,10 @@ function requestsLeft({ held, requests }: HandlerCall, { first, further }: CallC
   return Math.max(0, first + further * (held.length - 1) - requests);
 }
 
-function cappedPeak(peak: number, limit: number, { options }: QueueState): number {
-  return Math.min(peak, limit * (options.batchSize > 1 ? MAX_PEAK_SHARE.batch : MAX_PEAK_SHARE.job));
+/** Returns the time or the requests to plan for a call with one job, given those of the costliest call. */
+function smallestCall({ options }: QueueState, calls: CallCosts, peak: number, limit: number): number {
+  const most = Math.min(peak, limit * MAX_PEAK_SHARE.job);
+  if (options.batchSize === 1 || calls.perCall !== undefined) return most;
+  // No batch can shrink below one job.
+  return Math.min(most, Math.max(calls.peakPerJob, limit * MAX_PEAK_SHARE.batch));
 }

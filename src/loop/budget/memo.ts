@@ -7,6 +7,8 @@ import type { EarlierJobStats } from "../claim_size.ts";
 
 export interface Memo extends EarlierJobStats {
   readonly requestsPerJob: number;
+  /** Set if the requests are per call: the most jobs that a call has had. `requestsPerJob` is their share. */
+  readonly jobsPerCall?: number | undefined;
   /** The requests per job that the platform seems to count, but the drain cannot see. */
   readonly hiddenPerJob?: number;
   /** True if a job did not fit beside others. The next drain runs the queue's first job alone. */
@@ -19,6 +21,11 @@ export interface Memo extends EarlierJobStats {
 
 const MEMO_PATTERN =
   /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?$/;
+/**
+ * Version 0.10.0 ignores a memo with a further field. So `jobsPerCall` is stored in the hundreds of the peak's
+ * number of jobs, which never exceeds 10. That version reads it as a large sample.
+ */
+const JOBS_PER_CALL_UNIT = 100;
 const QUEUE_ORDER = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
 
 /** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
@@ -27,7 +34,8 @@ export function toMemo(memo: Memo): string {
   let text = `1 averageMs=${averageMs.toFixed(3)} prefetch=${prefetch} requestsPerJob=${requestsPerJob.toFixed(3)}`;
   if (hiddenPerJob) text += ` hidden=${hiddenPerJob.toFixed(3)}`;
   if (needsWholeBudget) text += " whole";
-  if (peak) text += ` peak=${Math.floor(peak.ms)},${peak.requests.toFixed(2)},${peak.jobs}`;
+  const hundreds = (memo.jobsPerCall ?? 0) * JOBS_PER_CALL_UNIT;
+  if (peak) text += ` peak=${Math.floor(peak.ms)},${peak.requests.toFixed(2)},${hundreds + peak.jobs}`;
   if (second) text += ` second=${Math.floor(second.ms)},${second.requests.toFixed(2)}`;
   return text;
 }
@@ -38,6 +46,7 @@ export function fromMemo(memo = ""): Memo | undefined {
   if (match === null) return undefined;
   const [averageMs, prefetch, requestsPerJob] = match.slice(1).map(Number) as [number, number, number];
   if (prefetch < 1) return undefined;
+  const jobs = Number(match[8] ?? 0);
   return {
     averageMs,
     prefetch,
@@ -45,8 +54,9 @@ export function fromMemo(memo = ""): Memo | undefined {
     ...(match[4] !== undefined && { hiddenPerJob: Number(match[4]) }),
     ...(match[5] !== undefined && { needsWholeBudget: true }),
     ...(match[6] !== undefined && {
-      peak: { ms: Number(match[6]), requests: Number(match[7]), jobs: Number(match[8]) },
+      peak: { ms: Number(match[6]), requests: Number(match[7]), jobs: jobs % JOBS_PER_CALL_UNIT },
     }),
+    ...(jobs >= JOBS_PER_CALL_UNIT && { jobsPerCall: Math.floor(jobs / JOBS_PER_CALL_UNIT) }),
     ...(match[9] !== undefined && { second: { ms: Number(match[9]), requests: Number(match[10]) } }),
   };
 }

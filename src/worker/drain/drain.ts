@@ -87,7 +87,7 @@ async function openAndDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
   {
-    remembers = true,
+    memos: hostMemos,
     countsLeft = true,
     onStart,
     onQueues,
@@ -139,7 +139,7 @@ async function openAndDrain(
 
   const idle = new IdleQueues(loopDeps, loop, onElsewhere);
   await idle.start(readyQueue);
-  if (remembers) recallMemos(queues, budget, idle.drainNote);
+  recallMemos(queues, budget, idle.drainNote, hostMemos);
   const failWith = async (error: unknown): Promise<never> => {
     await recordFailure(loopDeps, error, idle.drainNote);
     throw error;
@@ -192,7 +192,7 @@ async function openAndDrain(
   const stopWatching = watchConnectionWaits(loopDeps, loop, idle);
   const isOutOfTime = await running.finally(stopWatching);
   opening.close();
-  const memos = keepMemos(queues, budget, loop.state.queues);
+  const memos = keepMemos(queues, budget, loop.state.queues, hostMemos);
   if (log) loop.state.runDetached(() => warnings.report(log, isCrowdedOut));
   if (drain.failure !== undefined) return await failWith(drain.failure);
   await rotation.passOn();

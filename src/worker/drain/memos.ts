@@ -1,6 +1,6 @@
 /**
  * Passes memos on to the next drain, if the broker's queues store none. They travel in the note of the last
- * drain. The process keeps them too, because a broker may have no note or refuse it.
+ * drain. The process or the host keeps them too, because a broker may have no note or refuse it.
  *
  * @module
  */
@@ -15,11 +15,14 @@ export function recallMemos(
   queues: readonly WorkerQueue[],
   budget: BudgetView,
   note: string | undefined,
+  ofHost?: QueueMemos,
 ): void {
   if (budget.hasMemo) return;
   const stored = memosIn(note);
-  for (const { queue, callback } of queues.map(({ handler }) => handler))
-    budget.setFallbackMemo(queue.name, stored.get(queue.name) ?? inProcess.get(callback));
+  for (const { queue, callback } of queues.map(({ handler }) => handler)) {
+    const kept = ofHost ? ofHost.get(queue.name) : inProcess.get(callback);
+    budget.setFallbackMemo(queue.name, stored.get(queue.name) ?? kept);
+  }
 }
 
 /** Call when its loop has stopped. Returns the memos for its note. */
@@ -27,6 +30,7 @@ export function keepMemos(
   queues: readonly WorkerQueue[],
   budget: BudgetView,
   opened: readonly QueueView[],
+  ofHost?: Map<string, string>,
 ): QueueMemos {
   const memos = new Map<string, string>();
   if (budget.hasMemo) return memos;
@@ -34,7 +38,8 @@ export function keepMemos(
     const queue = opened.find(({ name }) => name === handler.queue.name);
     const memo = queue && budget.nextMemo(queue);
     if (memo === undefined) continue;
-    inProcess.set(handler.callback, memo);
+    if (ofHost) ofHost.set(handler.queue.name, memo);
+    else inProcess.set(handler.callback, memo);
     memos.set(handler.queue.name, memo);
   }
   return memos;

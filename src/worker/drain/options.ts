@@ -133,8 +133,8 @@ export interface HostOptions {
   readonly functionOwner?: WorkerLoopDeps["functionOwner"];
   /** Pass `WorkWatch` to have the broker report new jobs. */
   readonly watch?: WorkerLoopDeps["watch"];
-  /** False if the host chooses the jobs, so that earlier drains must hold none back. Default true. */
-  readonly remembers?: boolean;
+  /** The memos by queue, if the host keeps them instead of the process. The drain reads and updates them. */
+  readonly memos?: Map<string, string>;
   /** The requests that the invocation needs after the drain. Default 0. */
   readonly requestsAfter?: number;
   /** False if nobody reads the report's `left`. A drain that ran jobs then skips counting. Default true. */

@@ -90,6 +90,46 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     expect([ended, cutShort]).toEqual([200, 0]);
   });
 
+  const REQUESTS = {
+    "8": () => 8,
+    "12": () => 12,
+    "6 to 8": (_, random) => 6 + Math.floor(3 * random()),
+    "1 for each job": (jobs) => jobs,
+    "4, and 1 for each job": (jobs) => 4 + jobs,
+  };
+  test.each([
+    ["8", 45],
+    ["12", 45],
+    ["6 to 8", 45],
+    ["1 for each job", 30],
+    ["4, and 1 for each job", 24],
+  ])("free crons whose batches make requests (%s) keep up with %d jobs a minute", async (kind, jobs) => {
+    for (const options of [{ batchSize: 100 }, { batchSize: 20, concurrency: 4 }]) {
+      const [world, random] = [newWorld(broker), seededRandom(1)];
+      const handle = (batch) => call(batch[0], REQUESTS[kind](batch.length, random));
+      const worker = createJobs({ queues: [queue("work").handleBatch(handle, options)], log() {} }).worker();
+      for (let minute = 0; minute < 30; minute++) {
+        await world.add(jobs);
+        const report = await drained(world, worker, { budget: { maxRequests: 50, maxJobs: 50 } });
+        expect(report.acked).toBe(report.jobs);
+      }
+      expect(await world.sizes()).toMatchObject({ ready: 0, delayed: 0, dead: 0 });
+    }
+  });
+
+  test("a batch that begins to make a request for each job is cut short only once", async () => {
+    const world = newWorld(broker);
+    let started = 0;
+    const handle = (batch) => {
+      started += batch.length;
+      return call(batch[0], started > 500 ? batch.length : 8);
+    };
+    const work = queue("work").handleBatch(handle, { batchSize: 100 });
+    await world.add(700);
+    const { ended, warnings } = await crons(world, [work], { maxRequests: 50 }, 16);
+    expect([ended, warnings.length]).toEqual([700, 1]);
+  });
+
   test("a batch whose time does not depend on its size grows to its full size", async () => {
     const world = newWorld(broker);
     await world.add(900);

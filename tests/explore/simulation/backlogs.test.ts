@@ -26,8 +26,8 @@ test(`${SEEDS} backlogs break no promise, and at most 1 % of their jobs are cut 
   expect(total.cutShort).toBeLessThanOrEqual(total.jobs / 100);
 }, 600_000);
 
-/** A batch after a slow job, one after a job with many requests, and an outage at the end of the requests. */
-const RARE_SEEDS = [2_000_201, 2_000_261, 2_000_782];
+/** A batch after a slow job, two after a job with many requests, and an outage at the end of the requests. */
+const RARE_SEEDS = [2_000_201, 2_000_033, 2_000_261, 2_000_782];
 
 test.each(RARE_SEEDS)("the rare backlog %d breaks no promise", async (seed) => {
   expect((await play(generateBacklog(seed))).violation?.message).toBeUndefined();

@@ -15,7 +15,7 @@ import {
   OVER_HTTP,
   PAID,
 } from "./generate_workloads.ts";
-import type { Behaviour, CronPlan, FaultPlan, Plan } from "./plan.ts";
+import type { Behaviour, CronPlan, FaultPlan, Plan, QueuePlan } from "./plan.ts";
 
 /** The seeds from this one on are backlogs. */
 export const FIRST_BACKLOG_SEED = 2_000_000;
@@ -41,6 +41,28 @@ const COSTS = {
   },
   "every sixth 9 s": () => (n) => works(n % 6 === 5 ? 9_000 : 700, false),
 } satisfies Record<string, (dice: Dice) => (n: number) => Behaviour>;
+
+/** Makes the first queue of some backlogs one of large batches, whose calls make requests of their own. */
+function withCallCosts(plan: Backlog): Backlog {
+  const dice = new Dice(plan.seed, "calls");
+  const [first, ...others] = plan.queues as [QueuePlan, ...QueuePlan[]];
+  if (first.batchSize > 1 || !dice.chance(0.15)) return plan;
+  const [least, most] = dice.pick([
+    [1, 1],
+    [4, 4],
+    [8, 8],
+    [6, 8],
+    [2, 6],
+  ] as const);
+  const [requests, ms] = [dice.pick([0, 0, 1]), dice.pick([0, 150])];
+  const batches = { ...first, batchSize: dice.pick([10, 20, 100]), concurrency: dice.pick([1, 4]) };
+  const does = (): Behaviour => ({ kind: "fetches", requests, ofCall: dice.whole(least, most), ms });
+  return {
+    ...plan,
+    queues: [{ ...batches, prefetch: undefined }, ...others],
+    jobs: plan.jobs.map((job) => (job.queue === 0 ? { ...job, does: does() } : job)),
+  };
+}
 
 const BROKERS = {
   HTTP: OVER_HTTP,
@@ -95,7 +117,7 @@ export function generateBacklog(seed: number): Backlog {
     }));
   });
   const faults = dice.chance(0.45) ? [outage(dice, cron)] : [];
-  return {
+  return withCallCosts({
     seed,
     costs,
     broker,
@@ -114,7 +136,7 @@ export function generateBacklog(seed: number): Backlog {
     jobs: planned,
     tending: [],
     faults,
-  };
+  });
 }
 
 /** One request of the first or second drain fails, or all do for a short time, or for the rest of the drain. */

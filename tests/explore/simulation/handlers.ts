@@ -264,8 +264,10 @@ function waitOf(part: Part, world: HandlerWorld, machine: Machine): Promise<unkn
       return Promise.race([sleepHeeding(machine, Number.POSITIVE_INFINITY, part), world.calm]);
     case "steps":
       return steps(part, does, world, machine);
-    case "fetches":
-      return fetches(part, does.requests, does.ms, machine);
+    case "fetches": {
+      const { ofCall = 0 } = part.record?.batch[0] === part.job ? does : {};
+      return fetches(part, does.requests + ofCall, does.ms, machine);
+    }
     default:
       return does.ms > 0 ? sleep(machine, does.ms) : undefined;
   }

@@ -30,8 +30,8 @@ export type Behaviour =
   | { readonly kind: "kills"; readonly times: number; readonly ms: number }
   /** Runs this many steps, each for `ms`. Fails half-way the first `times` times. */
   | { readonly kind: "steps"; readonly steps: number; readonly ms: number; readonly times: number }
-  /** Sends this many requests with `job.fetch`, one after the other. */
-  | { readonly kind: "fetches"; readonly requests: number; readonly ms: number };
+  /** Sends this many requests with `job.fetch`, one after the other. The first job of a call adds `ofCall`. */
+  | { readonly kind: "fetches"; readonly requests: number; readonly ofCall?: number; readonly ms: number };
 
 export interface QueuePlan {
   readonly name: string;

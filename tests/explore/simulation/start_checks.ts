@@ -25,8 +25,9 @@ interface Call {
   readonly queue: string;
   readonly records: readonly RunRecord[];
   readonly startedAt: number;
-  /** The requests that its jobs are going to make. */
+  /** The requests that it is going to make, and those of them that do not depend on its size. */
   readonly requests: number;
+  readonly ofCall: number;
   /** True if it costs no more than the drain had to expect at its start. */
   readonly isForeseen: { readonly time: boolean; readonly requests: boolean };
 }
@@ -51,13 +52,14 @@ export class StartChecks {
     const { plan, bornAt, fail } = this.#drain;
     const now = this.#world.base.now();
     const all = (records[0]?.batch ?? []).map(({ body }) => this.#world.planOf(body as SimBody).does);
-    const requests = sum(all.map((does) => (does.kind === "fetches" ? does.requests : 0)));
+    const ofCall = (all[0]?.kind === "fetches" && all[0].ofCall) || 0;
+    const requests = ofCall + sum(all.map((does) => (does.kind === "fetches" ? does.requests : 0)));
     const ms = this.#expectedMs(queue, records.length);
     const isForeseen = {
       time: all.every((does) => does.kind === "works" && does.ms <= ms),
       requests: requests <= this.#expectedRequests({ queue, records, requests }),
     };
-    this.#calls.push({ queue, records, startedAt: now, requests, isForeseen });
+    this.#calls.push({ queue, records, startedAt: now, requests, ofCall, isForeseen });
     if (this.#calls.length === 1) return this.#watchSecondStart(queue);
 
     const leftMs = bornAt + plan.maxMs - now;
@@ -131,9 +133,12 @@ export class StartChecks {
   }
 
   #expectedRequests({ queue, records, requests }: Pick<Call, "queue" | "records" | "requests">): number {
-    const perJob = this.#recent(queue).map((call) => call.requests / call.records.length);
-    if (perJob.length > 0) return this.#costliest(perJob, this.#drain.plan.maxRequests) * records.length;
-    return this.#mayHaveMemo ? 0 : Math.min(requests, MUCH_REQUESTS * records.length);
+    const recent = this.#recent(queue);
+    if (recent.length === 0)
+      return this.#mayHaveMemo ? 0 : Math.min(requests, MUCH_REQUESTS * records.length);
+    const perJob = recent.map((call) => (call.requests - call.ofCall) / call.records.length);
+    const ofCall = Math.max(...recent.map((call) => call.ofCall));
+    return ofCall + this.#costliest(perJob, this.#drain.plan.maxRequests) * records.length;
   }
 }
 

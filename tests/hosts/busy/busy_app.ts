@@ -7,12 +7,13 @@ import type { Call } from "./service.ts";
 /** The mails' rate is not scaled. Jitter could put two of its periods into a longer window than this. */
 const BURST_WINDOW_MS = 500;
 const MAILS_AT_ONCE = 6;
+const EVENTS = 1_000;
 const WEBHOOKS = { large: 30, ada: 3, bob: 3 };
 
 /** Enqueues the work as it becomes due. Returns how many calls each queue must make for it. */
 async function produce(app: App, scale: number, callsAtOnce: number): Promise<Record<string, number>> {
   const seconds = (count: number) => count * 1_000 * scale;
-  const calls = { summaries: 0, webhooks: 0, mails: MAILS_AT_ONCE, reports: 2, orders: 0 };
+  const calls = { summaries: 0, webhooks: 0, mails: MAILS_AT_ONCE, reports: 2, orders: 0, events: 0 };
   const repeat = async (everyMs: number, work: (round: number) => Promise<unknown>) => {
     for (let round = 1; round * everyMs < seconds(85); round++)
       await Promise.all([work(round), Bun.sleep(everyMs)]);
@@ -25,6 +26,7 @@ async function produce(app: App, scale: number, callsAtOnce: number): Promise<Re
   await app.enqueue("summaries", 17 * callsAtOnce, (n) =>
     body("summaries", seconds(uneven(n, 2, 10)), n % (4 * callsAtOnce) === 0),
   );
+  await app.enqueue("events", EVENTS, (n) => body("events", seconds(uneven(n, 0.05, 0.15))));
   await Bun.sleep(seconds(5));
   await Promise.all([
     repeat(2_000, (round) => app.enqueue("mails", round === 3 ? MAILS_AT_ONCE : 1, () => body("mails", 20))),
@@ -55,6 +57,8 @@ function missedOccurrences(calls: readonly Call[], from: number, to: number, eve
 export async function runBusyApp(setup: Setup, scale: number) {
   await using app = await deploy("busy_worker.ts", setup, { scale });
   const { callsOf, repeated } = app.service;
+  // The call of a batch names all of its jobs.
+  const effectsOf = (queue: string) => callsOf(queue).flatMap(({ name }) => name.split(","));
 
   // The long job keeps the first cron going until the backlog comes.
   await app.enqueue("reports", 1, () => ({ name: "long" }));
@@ -67,8 +71,7 @@ export async function runBusyApp(setup: Setup, scale: number) {
   const hasAllSlots = setup.runner === "worker" || "objects" in (setup.options ?? {});
   const expected = Object.entries(await produce(app, scale, hasAllSlots ? 20 : 5));
   const busyUntil = Date.now() + 15_000 * scale;
-  const missingOf = ([queue, count]: [string, number]) =>
-    count - new Set(callsOf(queue).map(({ name }) => name)).size;
+  const missingOf = ([queue, count]: [string, number]) => count - new Set(effectsOf(queue)).size;
   const isOver = async () => {
     await Bun.sleep(500);
     if (callsOf("reports").length < 2 || !callsOf("occurrences").some(({ dueAt }) => dueAt > busyUntil))
@@ -87,13 +90,17 @@ export async function runBusyApp(setup: Setup, scale: number) {
   const busyCallsOf = (queue: string) => callsOf(queue).slice(queue === "mails" ? MAILS_AT_ONCE : 0);
   return {
     failures: [...errors, ...(await app.failures()), ...app.advice()],
-    repeatedEffects: repeated(),
+    repeatedEffects: repeated() + effectsOf("events").length - new Set(effectsOf("events")).size,
     missingEffects: expected.map(missingOf).reduce((sum, count) => sum + count),
     missedOccurrences: missedOccurrences(callsOf("occurrences"), busyFrom, busyUntil, 10_000 * scale),
     longestWaitMs: Object.fromEntries(
       queues.map((queue) => [queue, Math.max(...waitsMs(busyCallsOf(queue)))]),
     ),
-    busyShare: { summaries: busyShare(summaries, 20), webhooks: busyShare(callsOf("webhooks"), 10) },
+    busyShare: {
+      summaries: busyShare(summaries, 20),
+      webhooks: busyShare(callsOf("webhooks"), 10),
+      events: busyShare([...callsOf("lookups"), ...callsOf("events")], 4),
+    },
     slowCallsAtOnce: mostAtOnce(summaries),
     slowCallsBeforeMail: mostEndedBeforeMail(mails, summaries),
     mailBurst: {

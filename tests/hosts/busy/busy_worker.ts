@@ -1,4 +1,4 @@
-/** The busy app: slow calls, bursts, a rate, a long job, a schedule and a workflow, all at once. */
+/** The busy app: slow calls, bursts, a rate, a long job, a schedule, a workflow and batches, all at once. */
 import { createJobs, every, queue, schedules } from "eddy/app";
 import { callService, options, settings, workerOf } from "./inside.ts";
 
@@ -43,11 +43,21 @@ const orders = queue("orders").workflow(async (run) => {
   await step("ship", chargedAt + seconds(5));
 });
 
+const events = queue("events").handleBatch(
+  async (batch) => {
+    const [{ body, signal }] = batch;
+    for (const part of [1, 2, 3])
+      await callService("lookups", { ...body, name: `${body.name}-${part}` }, signal);
+    await callService("events", { ...body, name: batch.map((job) => job.body.name).join() }, signal);
+  },
+  { batchSize: 20, concurrency: 4 },
+);
+
 const idle = [1, 2, 3, 4, 5].map((n) => queue(`idle${n}`).handle(callAndMail));
 
 export const jobs = createJobs({
   ...options,
-  queues: [summaries, webhooks, mails, reports, orders, ...idle],
+  queues: [summaries, webhooks, mails, reports, orders, events, ...idle],
   schedules: schedules(every("report", `${Math.round(10 * settings.scale)}s`, reports, null)),
 });
 

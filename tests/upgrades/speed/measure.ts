@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { Dice } from "../../explore/simulation/dice.ts";
 import { FaultyBroker } from "../../support/faulty_broker.ts";
-import { type Actions, type Mix, type MixedQueue, SHAPES } from "./mixes.ts";
+import { type Actions, BATCH_SHAPES, type Mix, type MixedQueue, SHAPES } from "./mixes.ts";
 
 /** A worker has no limits. Both kinds of drain have the six connections of Workers. */
 const RUNNERS = ["worker", "bounded", "lasting"] as const;
@@ -58,14 +58,17 @@ async function run(eddy, mix: Mix, runner: string, seed: number): Promise<[strin
   const engine = new eddy.MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
   const broker = new FaultyBroker({ platform, engine, roundTripMs: ROUND_TRIP_MS });
   const backlogs = mix.queues.map((plan) => new Backlog(`${mix.name} ${seed}`, plan, platform, meter));
-  const queues = backlogs.map(({ plan: { shape, concurrency, perSecond }, handle }) =>
-    eddy.queue(shape).handle(handle, {
+  const queues = backlogs.map(({ plan: { shape, batchSize, concurrency, perSecond }, handle }) => {
+    const options = {
       concurrency,
       maxAttempts: 100,
       backoff: () => 1_000,
       ...(perSecond && { limits: { rate: { jobs: perSecond, per: "1s" } } }),
-    }),
-  );
+    };
+    return batchSize
+      ? eddy.queue(shape).handleBatch(handle, { ...options, batchSize })
+      : eddy.queue(shape).handle((job) => handle([job]), options);
+  });
   const worker = eddy.createJobs({ queues, log() {} }).worker();
 
   let poke = null;
@@ -120,10 +123,11 @@ class Backlog {
     this.#meter = meter;
   }
 
-  readonly handle = async (job): Promise<void> => {
-    this.#attempts += 1;
-    await SHAPES[this.plan.shape][1](this.#actionsOf(job));
-    this.succeeded.add(job.id);
+  readonly handle = async (jobs): Promise<void> => {
+    const { shape } = this.plan;
+    this.#attempts += jobs.length;
+    await (BATCH_SHAPES[shape] ?? SHAPES[shape][1])(this.#actionsOf(jobs[0]), jobs.length);
+    for (const { id } of jobs) this.succeeded.add(id);
     this.#endedAt = this.#platform.now();
   };
 

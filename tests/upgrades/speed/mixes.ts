@@ -38,11 +38,27 @@ export const SHAPES = {
   local: [500, ({ wait }) => wait(500)],
 } satisfies Record<string, [ms: number, work: (actions: Actions) => Promise<unknown>]>;
 
+/** Each kind of call of a batch handler. It gets the actions of its first job, and its size. */
+export const BATCH_SHAPES = {
+  events: ({ call }) => inTurn(4, () => call(25)),
+  upserts: ({ call, chance }) => inTurn(6 + Number(chance(0.5)) + Number(chance(0.5)), () => call(25)),
+  pushes: ({ call }, jobs) => inTurn(jobs, () => call(25)),
+  exports: ({ call }, jobs) => inTurn(4 + jobs, () => call(25)),
+  inserts: ({ wait }) => wait(100),
+} satisfies Record<string, (actions: Actions, jobs: number) => Promise<unknown>>;
+
+async function inTurn(times: number, action: () => Promise<unknown>): Promise<void> {
+  for (let done = 0; done < times; done++) await action();
+}
+
 type Shape = keyof typeof SHAPES;
+type BatchShape = keyof typeof BATCH_SHAPES;
 
 export interface MixedQueue {
   /** Also the queue's name. */
-  readonly shape: Shape;
+  readonly shape: Shape | BatchShape;
+  /** Set for the shapes of batches. */
+  readonly batchSize?: number;
   readonly jobs: number;
   readonly concurrency: number;
   /** When its jobs are enqueued, in milliseconds. */
@@ -81,7 +97,21 @@ function seeded(seed: number): Mix {
   return { name: `seed ${seed}`, maxRequests: seed % 4 === 0 ? 50 : 10_000, queues };
 }
 
-/** Returns each shape alone, and the mixes of the first seeds. */
+/** Returns a backlog of batches: alone with few requests, and beside two other queues. */
+function withBatches(shape: BatchShape): Mix[] {
+  const batches = { shape, batchSize: 20, jobs: 600, concurrency: 4, at: 0 };
+  const others = (["quick", "medium"] as const).map((shape) => ({ shape, jobs: 100, concurrency: 5, at: 0 }));
+  return [
+    { name: `only ${shape}`, maxRequests: 50, queues: [batches] },
+    { name: `beside ${shape}`, maxRequests: 10_000, queues: [batches, ...others] },
+  ];
+}
+
+/** Returns each shape alone, those of batches also beside others, and the mixes of the first seeds. */
 export function mixes(seeds = 40): Mix[] {
-  return [...ALL_SHAPES.map(alone), ...Array.from({ length: seeds }, (_, index) => seeded(index + 1))];
+  return [
+    ...ALL_SHAPES.map(alone),
+    ...(Object.keys(BATCH_SHAPES) as BatchShape[]).flatMap(withBatches),
+    ...Array.from({ length: seeds }, (_, index) => seeded(index + 1)),
+  ];
 }

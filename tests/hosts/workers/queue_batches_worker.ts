@@ -1,0 +1,36 @@
+/** A Worker whose batch handlers call a service. A queue's name says how many requests each call makes. */
+import { createJobs, queue } from "../../../runtimes/app/workers.ts";
+import { createQueueHandler } from "../../../runtimes/workers/mod.ts";
+
+let calls = 0;
+const REQUESTS = {
+  one: () => 1,
+  four: () => 4,
+  eight: () => 8,
+  "six-to-eight": () => [8, 6, 7, 6, 8][calls++ % 5],
+  each: (jobs) => jobs,
+};
+
+/** Builds new handlers for each delivery, as a definition that needs the bindings does. */
+function definition(env) {
+  const queues = Object.entries(REQUESTS).map(([name, requestsOf]) =>
+    queue(name).handleBatch(
+      async (batch) => {
+        const requests = requestsOf(batch.length);
+        for (let made = 0; made < requests; made++)
+          await (await fetch(`${env.SERVICE}/${name}/${made === 0 ? batch.length : 0}`)).text();
+      },
+      { batchSize: 100 },
+    ),
+  );
+  return createJobs({ queues, log() {} }).worker();
+}
+
+const warm = createQueueHandler({ definition });
+
+export default {
+  queue(batch, env, ctx) {
+    const handler = batch.messages[0].body.isCold ? createQueueHandler({ definition }) : warm;
+    return handler(batch, env, ctx);
+  },
+};
