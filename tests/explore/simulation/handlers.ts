@@ -157,7 +157,8 @@ function run(
   const ended = (thrown: unknown) => {
     world.trace(() => `${machine.label} ends ${names}${thrown === undefined ? "" : `: ${thrown}`}`);
     watch.finished(plan.name, started);
-    for (const part of parts) part.record?.end(endingOf(part, thrown));
+    const isInStep = parts.some(({ record }) => record?.isInStep);
+    for (const part of parts) part.record?.end(endingOf(part, thrown), isInStep);
   };
   let result: unknown;
   try {
@@ -287,7 +288,7 @@ async function follow({ job, follows }: Part, world: HandlerWorld): Promise<void
 }
 
 async function steps(
-  { job, before }: Part,
+  { job, record, before }: Part,
   does: Behaviour & { readonly kind: "steps" },
   world: HandlerWorld,
   machine: Machine,
@@ -297,7 +298,9 @@ async function steps(
     const name = `s${step}`;
     const result = await job.step(name, async () => {
       if (machine.alive) world.steps.starts(job, name);
+      if (record) record.isInStep = true;
       await sleep(machine, does.ms);
+      if (record) record.isInStep = false;
       return step;
     });
     if (!machine.alive) return never();
