@@ -20,12 +20,7 @@ export interface Memo extends EarlierJobStats {
 }
 
 const MEMO_PATTERN =
-  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?$/;
-/**
- * Version 0.10.0 ignores a memo with a further field. So `jobsPerCall` is stored in the hundreds of the peak's
- * number of jobs, which never exceeds 10. That version reads it as a large sample.
- */
-const JOBS_PER_CALL_UNIT = 100;
+  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?(?: jobsPerCall=([1-9]\d*))?$/;
 const QUEUE_ORDER = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
 
 /** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
@@ -34,9 +29,9 @@ export function toMemo(memo: Memo): string {
   let text = `1 averageMs=${averageMs.toFixed(3)} prefetch=${prefetch} requestsPerJob=${requestsPerJob.toFixed(3)}`;
   if (hiddenPerJob) text += ` hidden=${hiddenPerJob.toFixed(3)}`;
   if (needsWholeBudget) text += " whole";
-  const hundreds = (memo.jobsPerCall ?? 0) * JOBS_PER_CALL_UNIT;
-  if (peak) text += ` peak=${Math.floor(peak.ms)},${peak.requests.toFixed(2)},${hundreds + peak.jobs}`;
+  if (peak) text += ` peak=${Math.floor(peak.ms)},${peak.requests.toFixed(2)},${peak.jobs}`;
   if (second) text += ` second=${Math.floor(second.ms)},${second.requests.toFixed(2)}`;
+  if (memo.jobsPerCall) text += ` jobsPerCall=${memo.jobsPerCall}`;
   return text;
 }
 
@@ -46,7 +41,6 @@ export function fromMemo(memo = ""): Memo | undefined {
   if (match === null) return undefined;
   const [averageMs, prefetch, requestsPerJob] = match.slice(1).map(Number) as [number, number, number];
   if (prefetch < 1) return undefined;
-  const jobs = Number(match[8] ?? 0);
   return {
     averageMs,
     prefetch,
@@ -54,10 +48,10 @@ export function fromMemo(memo = ""): Memo | undefined {
     ...(match[4] !== undefined && { hiddenPerJob: Number(match[4]) }),
     ...(match[5] !== undefined && { needsWholeBudget: true }),
     ...(match[6] !== undefined && {
-      peak: { ms: Number(match[6]), requests: Number(match[7]), jobs: jobs % JOBS_PER_CALL_UNIT },
+      peak: { ms: Number(match[6]), requests: Number(match[7]), jobs: Number(match[8]) },
     }),
-    ...(jobs >= JOBS_PER_CALL_UNIT && { jobsPerCall: Math.floor(jobs / JOBS_PER_CALL_UNIT) }),
     ...(match[9] !== undefined && { second: { ms: Number(match[9]), requests: Number(match[10]) } }),
+    ...(match[11] !== undefined && { jobsPerCall: Number(match[11]) }),
   };
 }
 

@@ -28,13 +28,14 @@ describe("the queue's memo", () => {
     );
   });
 
-  test("says that requests are per call, in a form that 0.10.0 reads", () => {
+  test("says if requests are per call, and otherwise keeps the form of 0.10.0", () => {
     const peak = { ms: 160, requests: 8, jobs: 10 };
     const memo = { averageMs: 4, prefetch: 1, requestsPerJob: 0.2, peak };
     const ofRelease = "1 averageMs=4.000 prefetch=1 requestsPerJob=0.200 peak=160,8.00,10";
     expect(fromMemo(ofRelease)).toEqual(memo);
+    expect(toMemo(memo)).toBe(ofRelease);
     const text = toMemo({ ...memo, jobsPerCall: 40 });
-    expect(text).toBe(ofRelease.replace(/10$/, "4010"));
+    expect(text).toBe(`${ofRelease} jobsPerCall=40`);
     expect(fromMemo(text)).toEqual({ ...memo, jobsPerCall: 40 });
   });
 
