@@ -27,15 +27,17 @@ export class CallCosts {
   #largestBatch: SizedCost | undefined;
   readonly #sizes = { least: Number.POSITIVE_INFINITY, most: 0 };
   readonly #costs = { least: Number.POSITIVE_INFINITY, most: 0 };
+  readonly #earlierOfOneJob: number;
   #count = 0;
   #wasCutShort = false;
 
-  /** @param earlier The `perCall` of an earlier drain. It holds until a call contradicts it. */
-  constructor(earlier?: SizedCost) {
-    if (earlier === undefined) return;
+  /** The arguments are what earlier drains have learnt. They hold until a call contradicts them. */
+  constructor(perCall?: SizedCost, ofOneJob = 0) {
+    this.#earlierOfOneJob = ofOneJob;
+    if (perCall === undefined) return;
     this.#count = PER_CALL.calls;
-    this.#widen(1, earlier.cost);
-    this.#widen(earlier.jobs, earlier.cost);
+    this.#widen(1, perCall.cost);
+    this.#widen(perCall.jobs, perCall.cost);
   }
 
   note(jobs: number, cost: number, wasCutShort: boolean): void {
@@ -44,6 +46,11 @@ export class CallCosts {
     this.#count += 1;
     this.#wasCutShort ||= wasCutShort;
     this.#widen(jobs, cost);
+  }
+
+  /** The cost of a call with one job. A drain that starts with a large batch knows it only from earlier ones. */
+  get ofOneJob(): number {
+    return Math.max(this.peakPerJob, Math.min(this.#earlierOfOneJob, this.#costs.least));
   }
 
   /** The largest size and the highest cost, if the calls have shown that size makes little difference. */

@@ -67,12 +67,13 @@ export class JobCosts {
       peak = { ms: 0, requests: 0 },
       second = peak,
       jobsPerCall,
+      ofOneJob,
       requestsPerJob = 0,
     } = this.earlier ?? {};
     const perCall = jobsPerCall
       ? { jobs: jobsPerCall, cost: Math.round(jobsPerCall * requestsPerJob) }
       : undefined;
-    this.#calls = { ms: new CallCosts(), requests: new CallCosts(perCall) };
+    this.#calls = { ms: new CallCosts(), requests: new CallCosts(perCall, ofOneJob) };
     this.#earlierPeak = { ms: [peak.ms, second.ms], requests: [peak.requests, second.requests] };
     const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN_REQUESTS.kept;
     this.hiddenPerJob = limits.requestsPerJob ?? (hidden < HIDDEN_REQUESTS.least ? 0 : hidden);
@@ -187,9 +188,9 @@ export class JobCosts {
   }
 
   /** Returns the queue's next memo, or undefined if nothing is known. */
-  memo(measured: EarlierJobStats): string | undefined {
+  memo({ options }: QueueState, measured: EarlierJobStats): string | undefined {
     const { earlier, needsWholeBudget } = this;
-    const { perBatchedJob, perCall } = this.#calls.requests;
+    const { perBatchedJob, perCall, ofOneJob } = this.#calls.requests;
     const requestsPerJob =
       perBatchedJob ?? this.#averageRequests ?? earlier?.requestsPerJob ?? (needsWholeBudget ? 0 : undefined);
     if (requestsPerJob === undefined) return undefined;
@@ -208,8 +209,11 @@ export class JobCosts {
     const hiddenPerJob = declared === undefined ? this.hiddenPerJob : 0;
     const averageMs = this.#calls.ms.perBatchedJob ?? measured.averageMs;
     const perJob = { averageMs, requestsPerJob, hiddenPerJob };
+    // Every plan allows for a cheaper call anyway.
+    const isCostly = options.batchSize > 1 && ofOneJob > maxRequests * MAX_PEAK_SHARE.batch;
+    const ofCalls = { jobsPerCall: perCall?.jobs, ofOneJob: isCostly ? Math.ceil(ofOneJob) : undefined };
     return withQueueOrder(
-      toMemo({ ...measured, ...perJob, jobsPerCall: perCall?.jobs, needsWholeBudget, peak, second }),
+      toMemo({ ...measured, ...perJob, ...ofCalls, needsWholeBudget, peak, second }),
       this.#queueOrder,
     );
   }
@@ -224,5 +228,5 @@ function smallestCall({ options }: QueueState, calls: CallCosts, peak: number, l
   const most = Math.min(peak, limit * MAX_PEAK_SHARE.job);
   if (options.batchSize === 1 || calls.perCall !== undefined) return most;
   // No batch can shrink below one job.
-  return Math.min(most, Math.max(calls.peakPerJob, limit * MAX_PEAK_SHARE.batch));
+  return Math.min(most, Math.max(calls.ofOneJob, limit * MAX_PEAK_SHARE.batch));
 }

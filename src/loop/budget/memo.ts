@@ -9,6 +9,8 @@ export interface Memo extends EarlierJobStats {
   readonly requestsPerJob: number;
   /** Set if the requests are per call: the most jobs that a call has had. `requestsPerJob` is their share. */
   readonly jobsPerCall?: number | undefined;
+  /** The requests of a batch handler's call with one job, if those are many. */
+  readonly ofOneJob?: number | undefined;
   /** The requests per job that the platform seems to count, but the drain cannot see. */
   readonly hiddenPerJob?: number;
   /** True if a job did not fit beside others. The next drain runs the queue's first job alone. */
@@ -20,7 +22,7 @@ export interface Memo extends EarlierJobStats {
 }
 
 const MEMO_PATTERN =
-  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?(?: jobsPerCall=([1-9]\d*))?$/;
+  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?(?: jobsPerCall=([1-9]\d*))?(?: ofOneJob=(\d+))?$/;
 const QUEUE_ORDER = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
 
 /** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
@@ -32,6 +34,7 @@ export function toMemo(memo: Memo): string {
   if (peak) text += ` peak=${Math.floor(peak.ms)},${peak.requests.toFixed(2)},${peak.jobs}`;
   if (second) text += ` second=${Math.floor(second.ms)},${second.requests.toFixed(2)}`;
   if (memo.jobsPerCall) text += ` jobsPerCall=${memo.jobsPerCall}`;
+  if (memo.ofOneJob) text += ` ofOneJob=${memo.ofOneJob}`;
   return text;
 }
 
@@ -52,6 +55,7 @@ export function fromMemo(memo = ""): Memo | undefined {
     }),
     ...(match[9] !== undefined && { second: { ms: Number(match[9]), requests: Number(match[10]) } }),
     ...(match[11] !== undefined && { jobsPerCall: Number(match[11]) }),
+    ...(match[12] !== undefined && { ofOneJob: Number(match[12]) }),
   };
 }
 

@@ -117,6 +117,14 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     }
   });
 
+  test("a drain that begins with a large batch still knows that a small one is costly", async () => {
+    const world = newWorld(broker);
+    const work = queue("work").handleBatch((batch) => call(batch[0], 15 + batch.length), { batchSize: 100 });
+    await world.add(100);
+    const { ended, warnings } = await crons(world, [work], { maxRequests: 50 }, 16);
+    expect([ended, warnings]).toEqual([100, []]);
+  });
+
   test("a batch that begins to make a request for each job is cut short only once", async () => {
     const world = newWorld(broker);
     let started = 0;
