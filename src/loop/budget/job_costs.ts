@@ -188,7 +188,7 @@ export class JobCosts {
   }
 
   /** Returns the queue's next memo, or undefined if nothing is known. */
-  memo({ options }: QueueState, measured: EarlierJobStats): string | undefined {
+  memo({ options }: Pick<QueueState, "options">, measured: EarlierJobStats): string | undefined {
     const { earlier, needsWholeBudget } = this;
     const { perBatchedJob, perCall, ofOneJob } = this.#calls.requests;
     const requestsPerJob =
