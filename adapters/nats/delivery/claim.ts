@@ -235,11 +235,9 @@ export class NatsClaim extends Chained implements PullOwner {
 
   /** Polls for as many messages as the queue's limits allow. Returns true if any may start. */
   async #pollWithinPlaces(session: NatsSession): Promise<boolean> {
-    const { places, rateGate, consumers } = this.#queue;
+    const { places, rateGate } = this.#queue;
     const { messages, earlier, request } = this;
-    // The worker knows no limit of a consumer that was created after it opened the queue.
-    const { maxBatch } = consumers;
-    let max = Math.min(request.max - earlier.length, maxBatch);
+    let max = request.max - earlier.length;
     const api = new JetStreamApi(session, "claim", this.timeoutMs);
     const take = async (more: number): Promise<number> =>
       Math.max(0, (await places.take(api, request.leaseId, earlier.length + more)) - earlier.length);
@@ -254,7 +252,6 @@ export class NatsClaim extends Chained implements PullOwner {
       if (places.isOn && !this.isMove) await this.#keepOnly(take(messages.length));
     }
     this.#isLimited ||= places.room.jobs === 0;
-    this.isFull ||= messages.length >= maxBatch;
     return messages.length > 0;
   }
 
@@ -399,9 +396,16 @@ export class NatsClaim extends Chained implements PullOwner {
     }
   }
 
-  async #pull(session: NatsSession, consumer: Consumer, batch: number, waitMs: number): Promise<number> {
-    const queue = this.#queue;
+  /** A worker knows no limit of a consumer that was created after it opened the queue, so it may ask for more. */
+  async #pull(session: NatsSession, consumer: Consumer, wanted: number, waitMs: number): Promise<number> {
     if (consumer.seenOver !== session) await this.#ensure(session, consumer);
+    const got = await this.#pullOnce(session, consumer, Math.min(wanted, consumer.maxBatch), waitMs);
+    const hasMore = got === consumer.maxBatch && got < wanted && !this.isFull;
+    return hasMore ? got + (await this.#pull(session, consumer, wanted - got, 0)) : got;
+  }
+
+  async #pullOnce(session: NatsSession, consumer: Consumer, batch: number, waitMs: number): Promise<number> {
+    const queue = this.#queue;
     const { maxBytes } = this.request;
     const request = { session, consumer, batch, waitMs };
     if (maxBytes === undefined) return (await pull(queue, this, request)).got;

@@ -135,11 +135,6 @@ export class Consumers {
     return true;
   }
 
-  /** The most messages that each consumer allows in a pull. */
-  get maxBatch(): number {
-    return this.all.reduce((least, { maxBatch }) => Math.min(least, maxBatch), Number.POSITIVE_INFINITY);
-  }
-
   /** When the next consumer is to be polled. */
   get nextProbeAt(): number {
     let next = Number.POSITIVE_INFINITY;

@@ -11,13 +11,12 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version, maxRequestBatch: MAX_BATCH });
 
   function newApp() {
-    const [ran, errors, claims] = [[], [], []];
+    const [ran, errors] = [[], []];
     const work = queue(nats.name()).handle(({ body }) => void ran.push(body), { concurrency: 100 });
     const jobs = createJobs({
       broker: () => nats.connect(),
       queues: [work],
       onError: (error) => void errors.push(error.message),
-      on: (event) => void (event.type === "claimed" && claims.push(event.got)),
       log() {},
     });
     const add = (priorities) =>
@@ -25,10 +24,10 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
         work,
         Array.from({ length: 600 }, (_, body) => ({ body, priority: PRIORITIES[body % priorities] })),
       );
-    const seen = () => ({ ran: ran.length, errors, largestClaim: Math.max(...claims) });
-    return { jobs, work, add, seen, claims, [Symbol.asyncDispose]: () => jobs.close() };
+    const seen = () => ({ ran: ran.length, errors });
+    return { jobs, work, add, seen, [Symbol.asyncDispose]: () => jobs.close() };
   }
-  const ALL_RAN = { ran: 600, errors: [], largestClaim: MAX_BATCH };
+  const ALL_RAN = { ran: 600, errors: [] };
 
   test.each([1, 3])(
     "the first worker runs the jobs of %d priorities that its app enqueues",
@@ -42,10 +41,22 @@ describe.each(["2.9", "newest"])("nats-server %s", (version) => {
     },
   );
 
-  test("the first drain empties the queue with claims of that size", async () => {
+  test("the first drain empties the queue", async () => {
     await using app = newApp();
     await app.add(1);
     await app.jobs.drain();
     expect(app.seen()).toEqual(ALL_RAN);
+  });
+
+  test("the limit splits no batch of the first worker", async () => {
+    const sizes = [];
+    const options = { batchSize: 20, concurrency: 4 };
+    const work = queue(nats.name()).handleBatch((batch) => void sizes.push(batch.length), options);
+    const jobs = createJobs({ broker: () => nats.connect(), queues: [work], log() {} });
+    await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
+    await jobs.enqueueMany(work, Array(240).fill({ body: null }));
+    await jobs.start();
+    await untilEmpty(jobs, work.name);
+    expect(sizes).toEqual(Array(12).fill(20));
   });
 });
