@@ -455,11 +455,11 @@ export function assertBrokerCan(
     throw invalid("concurrency", concurrency, purpose, `${broker} delivers one job at a time. Set it to 1`);
   }
   const most = Math.min(limits.maxBatch, limits.maxInFlight);
-  if (prefetch !== "auto" && prefetch > most) {
-    throw invalid("prefetch", prefetch, purpose, `${broker} delivers at most ${most} jobs at a time`);
-  }
   if (batchSize > most) {
     throw invalid("batchSize", batchSize, purpose, `${broker} delivers at most ${most} jobs at a time`);
+  }
+  if (prefetch !== "auto" && prefetch > most) {
+    throw invalid("prefetch", prefetch, purpose, `${broker} delivers at most ${most} jobs at a time`);
   }
   if (concurrency > limits.maxInFlight) {
     const why = `${broker} lets a queue have at most ${limits.maxInFlight} running jobs`;

@@ -292,6 +292,7 @@ describe("options that depend on the broker", () => {
       "51",
       "delivers at most 50 jobs at a time",
     );
+    expectRefusal(check({}, {}, 51), "batchSize", "51", "delivers at most 50 jobs at a time");
     expectRefusal(check({ prefetch: 20 }, {}, 51), "batchSize", "51", "delivers at most 50 jobs at a time");
     expectRefusal(
       check({ concurrency: 51 }),
