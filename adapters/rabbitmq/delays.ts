@@ -61,7 +61,8 @@ export async function declareDelays(channel: AMQPChannel, delayMs: number): Prom
         {},
         {
           "x-queue-type": "quorum",
-          // The client writes a number below 2³² with 32 bits and a sign, so the longest step would be negative.
+          // The client writes a number below 2³² with 32 bits and a sign, so the longest step would be
+          // negative.
           "x-message-ttl": BigInt(SHORTEST_STEP_MS * 2 ** step),
           "x-dead-letter-exchange": next,
           "x-dead-letter-strategy": "at-least-once",

@@ -45,7 +45,10 @@ export interface EnqueueOptions {
   readonly key?: string | undefined;
   /** Up to ten texts by which `list` finds this run, such as `"customer:42"`. Only for workflows. */
   readonly tags?: readonly string[] | undefined;
-  /** How long the job waits, such as `"5m"`, or until which `Date`. A past date or a negative number means now. */
+  /**
+   * How long the job waits, such as `"5m"`, or until which `Date`. A past date or a negative number means
+   * now.
+   */
   readonly delay?: Duration | Date | undefined;
   /** With `unique: "latest"`, the longest that newer jobs may put off the first one. */
   readonly maxDelay?: Duration | undefined;

@@ -31,7 +31,7 @@ async function current(find: Find): Promise<PeekedJob | undefined> {
   return (isOfOldRun && (await find(UNFINISHED))) || job;
 }
 
-/** Returns the job that gets signals and sends text: one that has not ended, or else the one that ended last. */
+/** Returns the job that controls and streams mean: an unfinished one, or else the one that ended last. */
 export async function lastActive(find: Find): Promise<PeekedJob | undefined> {
   return orDoneLater(find, await current(find));
 }
@@ -58,7 +58,7 @@ export async function cancelId(queue: BrokerQueue, id: string): Promise<JobState
 export async function cancelOneByOne(queue: BrokerQueue, id: string): Promise<JobState | undefined> {
   const last = await queue.find?.(id, UNFINISHED.toReversed(), { newestFirst: true });
   const was = await queue.cancel?.(id);
-  // A job with `unique` frees its id when it begins, and the lookup may have shown it in place of its successor.
+  // A job with `unique` frees its id when it begins. The lookup may have shown it instead of its successor.
   let successors = last && UNIQUE_HEADER in last.headers && last.attempts > 0 ? 1 : 0;
   for (let ended = was; last && isUnfinished(ended); ended = await queue.cancel?.(id)) {
     const next = await queue.find?.(id, UNFINISHED, { isFurther: true });

@@ -220,7 +220,7 @@ function slotWaitEndsAt({ waiting, options, freeSlots }: QueueState): number {
   return first === undefined ? NEVER : first.lease.receivedAt + MAX_WAIT_FOR_SLOT_MS;
 }
 
-/** True if claimed jobs wait for a slot however long that takes. A `prefetch` of one batch does not ask for that. */
+/** True if claimed jobs wait for a slot however long it takes. One batch as `prefetch` does not count. */
 function hasFixedPrefetch({ prefetch, batchSize }: LoopOptions): boolean {
   return prefetch !== "auto" && !(batchSize > 1 && prefetch === batchSize);
 }

@@ -20,8 +20,8 @@ export interface ScheduleOptions
   /** `"skip"` leaves out a run while the last one's job waits, runs or is retried. Default `"allow"`. */
   readonly overlap?: "allow" | "skip" | undefined;
   /**
-   * No job is due before this time. An interval counts from it. In `createJobs`, `new Date()` counts only once,
-   * so a later process keeps the interval.
+   * No job is due before this time. An interval counts from it. In `createJobs`, `new Date()` counts only
+   * once, so a later process keeps the interval.
    */
   readonly start?: Date | undefined;
   /** No job is due after this time. The schedule is removed after its last job. */

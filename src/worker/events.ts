@@ -186,7 +186,7 @@ export interface QueueStats extends QueueCounters {
   readonly held: number;
   /** The moving average of the job time, in milliseconds. */
   readonly averageMs: number | undefined;
-  /** The size of the last claim. It is counted per free slot, unless the handler has a number as `prefetch`. */
+  /** The size of the last claim. It is counted per free slot, unless `prefetch` is a number. */
   readonly prefetch: number;
   /** The moving average of a claim's round trip, in milliseconds. */
   readonly roundTripMs: number | undefined;

@@ -55,8 +55,8 @@ const WAITING: readonly RunStatus[] = ["ready", "sleeping", "waiting", "retrying
 const MIN_FAILOVER_MS: number = 1_000;
 
 /**
- * Deletes the plain jobs of an id, or asks a run and its descendants to end. A run that has ended stays as it is. In a
- * repeated search, a run that has its cancel already is returned as `cancelled`.
+ * Deletes the plain jobs of an id, or asks a run and its descendants to end. A run that has ended stays as it
+ * is. In a repeated search, a run that has its cancel already is returned as `cancelled`.
  */
 export async function cancelJob(
   target: ControlTarget,

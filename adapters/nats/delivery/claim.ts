@@ -396,7 +396,7 @@ export class NatsClaim extends Chained implements PullOwner {
     }
   }
 
-  /** A worker knows no limit of a consumer that was created after it opened the queue, so it may ask for more. */
+  /** Takes several pulls if needed. The worker knows no limit of a consumer that is newer than its `open`. */
   async #pull(session: NatsSession, consumer: Consumer, wanted: number, waitMs: number): Promise<number> {
     if (consumer.seenOver !== session) await this.#ensure(session, consumer);
     const got = await this.#pullOnce(session, consumer, Math.min(wanted, consumer.maxBatch), waitMs);

@@ -35,7 +35,9 @@ export class Consumer {
   seenOver: NatsSession | undefined;
   /** When that was, in milliseconds. */
   seenAt = Number.NEGATIVE_INFINITY;
-  /** The most messages of a pull, as of that check. The server can set a limit when it creates the consumer. */
+  /**
+   * The most messages of a pull, as of that check. The server can set a limit when it creates the consumer.
+   */
   maxBatch: number = Number.POSITIVE_INFINITY;
   /** The highest stream sequence that was ever held here. */
   newest = 0;

@@ -253,8 +253,8 @@ export class Settling {
   /**
    * Lets the lease of a retry expire that has found no room throughout its delay. Returns true if it has.
    *
-   * A stream may have no headroom, and the headers of tiny jobs can outgrow it. The server's next delivery needs
-   * no room, and counts as the next attempt.
+   * A stream may have no headroom, and the headers of tiny jobs can outgrow it. The server's next delivery
+   * needs no room, and counts as the next attempt.
    */
   #retryInPlace({ held, verdict }: Copy): boolean {
     if (verdict.kind !== "retry" || verdict.isFree || held.message.consumer.kind === "source") return false;

@@ -44,7 +44,8 @@ function withoutLargeErrors({ verdict, saved = "", body }: VerdictWrite): string
   const { failure, failures: _, ...rest } = readSaved(saved);
   // A run's failure is a part of its state.
   if (failure === undefined || rest.run !== undefined) return saved;
-  // A free retry counts no attempt. Only its list of failures tells it from a job that was enqueued with a delay.
+  // A free retry counts no attempt. Only its list of failures tells it from a job that was enqueued with a
+  // delay.
   const kept = verdict.kind === "retry" && verdict.isFree ? { ...rest, failures: [] } : rest;
   const bare = JSON.stringify(kept);
   if (saved.length - bare.length <= (bare.length + byteLength(body ?? "")) * MAX_ERROR_SHARE) return saved;

@@ -87,7 +87,7 @@ export async function addHeadroom(api: JetStreamApi, stream: string): Promise<bo
 
 type Payloads = readonly Pick<OutgoingRequest, "payload">[];
 
-/** Keeps producers and the errors of retries out of a stream's headroom. A stream without a size costs no request. */
+/** Keeps producers and retries' errors out of the headroom. A stream without a size costs no request. */
 export class HeadroomGuard {
   readonly #stream: string;
   /** How many bytes may be sent before the next check. */

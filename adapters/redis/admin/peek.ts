@@ -43,7 +43,10 @@ export async function peekJobs(
   const found = new Map<string, string[]>();
   /** The most jobs that the next step finds again. */
   let repeats = 0;
-  /** The number of the last dead letter that was read. Others may delete any before it, so steps count from it. */
+  /**
+   * The number of the last dead letter that was read. Others may delete any before it, so steps count from
+   * it.
+   */
   let reached = 0;
   let [skipped, stride, left, lastBytes, scale] = [0, 0, 1, 0, isKey ? KEY_SEARCH_SCALE : 1];
   while (left > 0 && found.size < most) {

@@ -29,7 +29,7 @@ export function findJob(
   return jobsWithId(tables, id, states, now)[0] ?? doneJob(tables, id, states, now);
 }
 
-/** Returns the unfinished job that was enqueued last, or else the last dead letter, or else the finished job. */
+/** Returns the newest unfinished job, or else the last dead letter, or else the job that is done. */
 export function newestJob(
   tables: Tables,
   id: string,

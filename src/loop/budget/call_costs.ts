@@ -1,12 +1,12 @@
 /**
  * Learns how the cost of a queue's handler calls depends on their size, in time or in requests. Pure.
  *
- * A call's own cost is shared by its jobs, so the largest batch says best what one more job costs. Larger calls
- * are scaled up from it in proportion, which is safe whether the call or each job causes the cost.
+ * A call's own cost is shared by its jobs, so the largest batch says best what one more job costs. Larger
+ * calls are scaled up from it in proportion, which is safe whether the call or each job causes the cost.
  *
- * A costly small call can mean two things: some jobs are costly, or every call is. Only calls of very different
- * sizes and nearly equal cost show the second. If calls of 1, 5 and 4 jobs took 8, 7 and 6 requests, the cost
- * is per call. A further job then counts as 8 / 5 requests, and not as 8.
+ * A costly small call can mean two things: some jobs are costly, or every call is. Only calls of very
+ * different sizes and nearly equal cost show the second. If calls of 1, 5 and 4 jobs took 8, 7 and 6
+ * requests, the cost is per call. A further job then counts as 8 / 5 requests, and not as 8.
  *
  * @module
  */
@@ -48,7 +48,9 @@ export class CallCosts {
     this.#widen(jobs, cost);
   }
 
-  /** The cost of a call with one job. A drain that starts with a large batch knows it only from earlier ones. */
+  /**
+   * The cost of a call with one job. A drain that starts with a large batch knows it only from earlier ones.
+   */
   get ofOneJob(): number {
     return Math.max(this.peakPerJob, Math.min(this.#earlierOfOneJob, this.#costs.least));
   }

@@ -22,9 +22,9 @@ const MAX_SORTED = 500;
 
 /**
  * Arguments: generation; state; limit; how many jobs to skip; the number of the dead letter to count them
- * from, or 0; the most bytes to read, roughly; the bytes to keep of each stored body, or -1 for all; `true` for
- * the newest dead letters first; the text to search for in lower case, as JSON; `true` if that is a key; `true`
- * if the first job may exceed the reply; the most bytes of the reply.
+ * from, or 0; the most bytes to read, roughly; the bytes to keep of each stored body, or -1 for all; `true`
+ * for the newest dead letters first; the text to search for in lower case, as JSON; `true` if that is a key;
+ * `true` if the first job may exceed the reply; the most bytes of the reply.
  *
  * Reply: `ok`, the records, how many jobs were seen, how many are left, and the bytes of the records. Then,
  * for the oldest dead letters first, the numbers of the last skipped one and the last seen one, or else 0. If
