@@ -157,10 +157,8 @@ function isAmbiguous(expression: string): boolean {
  *
  * @throws as `jobs.enqueue`, if its job cannot be enqueued.
  */
-export async function toTemplate(
-  target: EnqueueTarget,
-  { name, every, cron, timeZone, start, startsNow, end, missed, overlap, queue, body, job }: Schedule,
-): Promise<ScheduleTemplate> {
+export async function toTemplate(target: EnqueueTarget, schedule: Schedule): Promise<ScheduleTemplate> {
+  const { name, every, cron, timeZone, start, startsNow, end, missed, overlap, queue, body, job } = schedule;
   if (cron !== undefined && isAmbiguous(cron))
     ignoreRejection((target.log ?? target.platform.log)?.("warn", AMBIGUOUS, { schedule: name, cron }));
   const [example] = (await checkAndEncode(target, queue, [{ ...job, body }])) as [NewJob];

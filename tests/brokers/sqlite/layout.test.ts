@@ -302,7 +302,8 @@ describe("the cost of a claim", () => {
     const sorting = statementTexts().filter(([, sql]) =>
       planOf(sql).some((detail) => /TEMP B-TREE/.test(detail)),
     );
-    expect(sorting.map(([name]) => name)).toEqual(["firstWaiting"]);
+    // No claim uses these two. `deadNamed` sorts only the dead letters whose ids it is given.
+    expect(sorting.map(([name]) => name)).toEqual(["firstWaiting", "deadNamed"]);
   });
 
   test("does not include preparing statements again for new values", () => {

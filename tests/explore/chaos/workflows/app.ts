@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { UNFINISHED } from "../../../../adapters/kit/groups.ts";
+import { UNFINISHED } from "../../../../adapters/kit/core.ts";
 import type { BrokerQueue } from "../../../../src/broker.ts";
 import { AFTER_ALL_PLACES } from "../../../../src/job/list/entries.ts";
 import { OWNERS } from "../../../../src/job/pages.ts";
