@@ -302,7 +302,7 @@ describe("the cost of a claim", () => {
     const sorting = statementTexts().filter(([, sql]) =>
       planOf(sql).some((detail) => /TEMP B-TREE/.test(detail)),
     );
-    // No claim uses these two. `deadNamed` sorts only the dead letters whose ids it is given.
+    // A redrive by ids sorts only the dead letters that have those ids.
     expect(sorting.map(([name]) => name)).toEqual(["firstWaiting", "deadNamed"]);
   });
 
