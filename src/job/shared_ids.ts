@@ -31,7 +31,7 @@ async function current(find: Find): Promise<PeekedJob | undefined> {
   return (isOfOldRun && (await find(UNFINISHED))) || job;
 }
 
-/** Returns the job that controls and streams mean: an unfinished one, or else the one that ended last. */
+/** Returns an unfinished job, or else the one that ended last. A run's controls and streams use it. */
 export async function lastActive(find: Find): Promise<PeekedJob | undefined> {
   return orDoneLater(find, await current(find));
 }
@@ -62,7 +62,7 @@ export async function cancelOneByOne(queue: BrokerQueue, id: string): Promise<Jo
   let successors = last && UNIQUE_HEADER in last.headers && last.attempts > 0 ? 1 : 0;
   for (let ended = was; last && isUnfinished(ended); ended = await queue.cancel?.(id)) {
     const next = await queue.find?.(id, UNFINISHED, { isFurther: true });
-    // The final job of a group needs no free id to wait.
+    // A group's final job can wait while the id is taken, so it may be older than this call.
     const isLater = next && next.enqueuedAt > last.enqueuedAt && !(AFTER_HEADER in next.headers);
     if (next === undefined || (isLater && --successors < 0)) break;
   }

@@ -14,7 +14,7 @@ import type { HeadroomGuard } from "./headroom.ts";
 /** The headroom has room for errors of up to this share of the rest of a message. */
 const MAX_ERROR_SHARE = 1 / 2;
 
-/** What a verdict is about to store in one message. */
+/** A verdict, with the text and the body that its message will store. */
 interface VerdictWrite {
   readonly verdict: Verdict | Save;
   readonly saved: string | undefined;

@@ -31,7 +31,7 @@ export class CallCosts {
   #count = 0;
   #wasCutShort = false;
 
-  /** The arguments are what earlier drains have learnt. They hold until a call contradicts them. */
+  /** Takes the costs from earlier drains. They hold until a call contradicts them. */
   constructor(perCall?: SizedCost, ofOneJob = 0) {
     this.#earlierOfOneJob = ofOneJob;
     if (perCall === undefined) return;
