@@ -98,7 +98,7 @@ function droppedNote(first: number, now: number): Tick["note"] {
   const lateSeconds = Math.round((now - first) / 1_000);
   return [
     "warn",
-    `Dropped occurrences, because the schedule is ${lateSeconds} s late. Unless the broker was failing, keep a worker running, or drain more often`,
+    `Dropped occurrences, because the schedule is ${lateSeconds} s late. That is expected after a pause of its queue, or an outage of the broker. Otherwise, keep a worker running or drain more often`,
   ];
 }
 

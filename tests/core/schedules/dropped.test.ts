@@ -33,3 +33,26 @@ test.each([
   const line = [expect.stringContaining(`is ${late} s late`), { queue: "work", schedule: "sync" }];
   expect(warnings).toEqual(late === undefined ? [] : [line]);
 });
+
+test("after a pause of the queue, the warning names the pause as a cause", async () => {
+  setSystemTime(NOON);
+  const broker = new MemoryBroker({ now: () => Date.now() });
+  const warnings: string[] = [];
+  const work = queue("work").handle(() => {});
+  const jobs = createJobs({
+    broker: () => broker,
+    queues: [work],
+    schedules: [every("sync", "1m", work, null)],
+    log: (level, message) => void (level === "warn" && warnings.push(message)),
+  });
+  const drain = () => jobs.drain({ budget: { maxWait: 0 } });
+  await drain();
+  await jobs.pauseQueue(work);
+  setSystemTime(NOON + 600_000);
+  await drain();
+  await jobs.resumeQueue(work);
+  await drain();
+  expect(warnings).toEqual([
+    expect.stringMatching(/^Dropped occurrences.*expected after a pause of its queue/),
+  ]);
+});
