@@ -504,6 +504,8 @@ export interface Overdue {
   readonly jobOverdueMs?: number | undefined;
   /** Set if a record is due. It is the time of the first one. */
   readonly recordOverdueMs?: number | undefined;
+  /** Set if a lease has expired, and no claim has ended it yet. It is the time of the first one. */
+  readonly leaseOverdueMs?: number | undefined;
 }
 
 export interface QueueOverview extends Overdue {

@@ -267,7 +267,8 @@ export class QueueStore {
   }
 
   overdue(now: number): Overdue {
-    return overdueOf(now, this.#ready.size > 0 ? undefined : this.#delayed.peek()?.dueAt, this.records.dueAt);
+    const job = this.#ready.size > 0 ? undefined : this.#delayed.peek()?.dueAt;
+    return overdueOf(now, { job, record: this.records.dueAt, lease: this.#leases.next()?.deadline });
   }
 
   peek(state: JobState, limit: number, { search = "", newestFirst }: PeekOptions, at: Instant): PeekedJob[] {

@@ -287,7 +287,7 @@ export class RedisQueue implements BrokerQueue {
     const reply = await this.#run("overview", SIZES, ["1"]);
     const history = reply.at(-1);
     if (!Array.isArray(history)) throw this.#unexpectedReply("overview");
-    const drainNote = reply.at(-4);
+    const drainNote = reply.at(-5);
     const noted = typeof drainNote === "string" && drainNote !== "" && { drainNote };
     return { sizes: readSizes(reply), history, ...readOverdue(reply), ...readFull(reply), ...noted };
   }

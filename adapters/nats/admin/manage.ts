@@ -111,7 +111,8 @@ export class Admin {
     // The library declares a number, but the server sends a text. It forgets the time when it restarts.
     const lastActive = (what: "delivered" | "ack_floor"): number =>
       Math.max(0, ...[...infos.values()].map((info) => Date.parse(String(info[what].last_active)) || 0));
-    const overdue = overdueOf(clock.earliest(this.#queue.now()), dueAt);
+    // A consumer does not show when its deliveries were last renewed, so an expired lease stays unknown.
+    const overdue = overdueOf(clock.earliest(this.#queue.now()), { job: dueAt });
     const [lastClaimAt, lastEndAt] = [lastActive("delivered"), lastActive("ack_floor")];
     return { sizes, history: [], lastClaimAt, lastEndAt, ...overdue };
   }

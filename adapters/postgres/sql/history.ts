@@ -1,5 +1,6 @@
 import { MAX_HISTORY_ENTRIES, SUMMARIZE_EVERY } from "../../../src/broker.ts";
 import { PLANS } from "./constants.ts";
+import { OPEN_LEASES } from "./floors.ts";
 
 /** A table of its own, because every call reads a queue's row in `queues`. */
 export const HISTORY_TABLE = `
@@ -27,20 +28,21 @@ end $$;
 create or replace function eddy.overview(_name text, _args jsonb, out reply text)
 language plpgsql ${PLANS} as $$
 declare
-  _queue int := (select n from eddy.queues where name = _name);
+  _queue eddy.queues := (select q from eddy.queues q where name = _name);
   _now bigint := eddy.clock();
 begin
-  if _queue is null then
+  if _queue.n is null then
     reply := '{"sizes":{"ready":0,"delayed":0,"held":0,"dead":0,"paused":false},"history":[]}';
     return;
   end if;
   reply := json_strip_nulls(json_build_object(
     'sizes', eddy.sizes(_name, _args)::json,
-    'history', coalesce((select entries from eddy.history where queue = _queue), '{}'),
+    'history', coalesce((select entries from eddy.history where queue = _queue.n), '{}'),
     'jobOverdueMs', (select _now - min(due_at) from eddy.jobs
-      where queue = _queue and state = 'delayed' and due_at <= _now
-        and not exists (select from eddy.jobs where queue = _queue and state = 'ready')),
-    'recordOverdueMs', (select _now - min(due_at) from eddy.records where queue = _queue and due_at <= _now)
+      where queue = _queue.n and state = 'delayed' and due_at <= _now
+        and not exists (select from eddy.jobs where queue = _queue.n and state = 'ready')),
+    'recordOverdueMs', (select _now - min(due_at) from eddy.records where queue = _queue.n and due_at <= _now),
+    'leaseOverdueMs', (select _now - min(until) from eddy.leases where ${OPEN_LEASES} and until <= _now)
   ));
 end $$;
 `;

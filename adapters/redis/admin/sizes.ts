@@ -18,10 +18,11 @@ export function readSizes(reply: readonly unknown[]): QueueSizes {
 }
 
 export function readOverdue(reply: readonly unknown[]): Overdue {
-  const [jobMs, recordMs] = reply.slice(-3);
+  const [jobMs, recordMs, leaseMs] = reply.slice(-4);
   return {
     ...(jobMs !== "" && { jobOverdueMs: Number(jobMs) }),
     ...(recordMs !== "" && { recordOverdueMs: Number(recordMs) }),
+    ...(leaseMs !== "" && { leaseOverdueMs: Number(leaseMs) }),
   };
 }
 

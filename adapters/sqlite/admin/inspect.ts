@@ -34,10 +34,15 @@ export function sizesOf({ sql, queue, state }: Tables, now: number): QueueSizes 
   };
 }
 
-export function overdueIn(tables: Tables, { ready }: QueueSizes, now: number): Overdue {
+export function overdueIn(tables: Tables, { ready, held }: QueueSizes, now: number): Overdue {
   const { sql, queue } = tables;
   const delayed = ready > 0 && !sql.nextReady.get(queue, 1) ? sql.nextDue.get(queue) : undefined;
-  return overdueOf(now, delayed && Number(delayed.due_at), recordsDueAt(tables));
+  const lease = held > 0 ? sql.nextEnd.get(queue) : undefined;
+  return overdueOf(now, {
+    job: delayed && Number(delayed.due_at),
+    record: recordsDueAt(tables),
+    lease: lease && Number(lease.until),
+  });
 }
 
 /**

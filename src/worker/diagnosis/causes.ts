@@ -12,7 +12,7 @@ import { exactDuration, timeSpan } from "../../util/duration_text.ts";
 import { type LastDrain, NOTE_EVERY_MS } from "../drain/last_drain.ts";
 import { objectsOption } from "../drain/objects_option.ts";
 import { lastDrainWords } from "../drain/report_words.ts";
-import { LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";
+import { expiredFor, LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";
 
 /** With one of these causes, the app can run no job. */
 export const FAULTS = ["options-refused", "worker-stopped", "broker-failed", "drain-failed"] as const;
@@ -93,11 +93,16 @@ export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undef
   const fault = hasHandler ? faultOf(facts, undrainedMs, now) : undefined;
   if (fault !== undefined || sizes === null) return fault;
   if (facts.full) return { cause: "full", ...facts.full };
-  const lateMs = sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt);
+  const expiredMs = expiredFor(sizes, facts);
+  const lateMs = Math.max(
+    sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt),
+    expiredMs,
+  );
   if (lateMs < LATE_MS && undrainedMs === undefined) return undefined;
   const isNeglected = lastAt === undefined ? sizes.held === 0 && !sizes.paused : undrainedMs !== undefined;
   if (!hasHandler && !isNeglected) return undefined;
-  const work = sizes.ready === 0 ? "A schedule is due" : `${counted(sizes.ready, "job")} ready`;
+  const other = expiredMs < LATE_MS ? "A schedule is due" : "A running job's lease has expired";
+  const work = sizes.ready === 0 ? other : `${counted(sizes.ready, "job")} ready`;
   const delay =
     undrainedMs === undefined ? `${timeSpan(lateMs)} behind` : `not drained for ${timeSpan(undrainedMs)}`;
   const [cause, why, fix] = whyLate(facts, sizes, undrainedMs !== undefined, now);

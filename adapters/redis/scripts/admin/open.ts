@@ -61,7 +61,7 @@ local denied = check_permissions(check_name)
 if rules ~= '' and denied == '' then
   prepare()
   if rules ~= (state.rules or '{}') then set_rules() end
-  if rules_of(state).running then save_held(state, count_held(true)) end
+  if rules_of(state).running then save_held(state, (count_held(true))) end
   conclude()
 end
 return {'ok', state.generation, info('stats'), info('memory'), state.memo or '', info('persistence'), denied}

@@ -10,7 +10,7 @@ const PROBE_AFTER_MS = 10_000;
  *
  * Reply: `ok`, the numbers of ready, delayed, held and dead jobs, the milliseconds until a pause ends, how
  * many of the ready jobs wait for their key, the rules as JSON or `''`, when the next job was enqueued or
- * `''`, the field `full` (with no key for the database) or `''`, the note of the last drain or `''`, the two
+ * `''`, the field `full` (with no key for the database) or `''`, the note of the last drain or `''`, the three
  * times of `Overdue` or `''`, and the history. A pause with no end is -1, and none is 0. Bodies in the inbox
  * and in the source have no time.
  */
@@ -39,7 +39,9 @@ if not first and due > 0 then first, job_due = unpack(call('ZRANGE', DELAYED, 0,
 if not first and waiting > 0 then first = in_line(state, 0, 0)[1] end
 local oldest = string.match(first or '', '^%d+|(%d+)|') or ''
 
-local held = (exists[LEASES] and count_held() or 0) + math.floor(count('LLEN', BATCH) / 2)
+local held, lease_end = 0, nil
+if exists[LEASES] then held, lease_end = count_held() end
+held = held + math.floor(count('LLEN', BATCH) / 2)
 local delayed, dead = count('ZCARD', DELAYED) - due, count('HLEN', DEAD)
 local pause_ms = state.paused == '1' and -1 or state.paused and tonumber(state.paused) - now() or 0
 local history = is_overview and call('LRANGE', PREFIX .. 'history', 0, -1) or {}
@@ -51,6 +53,6 @@ if is_overview and state.generation and now() - (tonumber(oldest) or now()) > ${
   if contains(error_in(try('SET', QUEUE, '', 'NX')) or '', '${DATABASE_FULL}') then full = '|' end
 end
 return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest, full, drain_note,
-  overdue(job_due), overdue(string.match(state.records or '', '^%d+')), history}
+  overdue(job_due), overdue(string.match(state.records or '', '^%d+')), overdue(lease_end), history}
 `,
 );

@@ -64,13 +64,15 @@ local function most_of(q, line)
   return (line.most or q.most) + (q.full and not q.ordered and aside_in(q).by_key[line.key] or 0)
 end
 
+--- Returns the number of held jobs, and when the first lease expires.
 local function count_held(with_stopping)
-  local held = 0
-  for _, id in ipairs(call('ZRANGE', LEASES, 0, -1)) do
+  local held, leases = 0, call('ZRANGE', LEASES, 0, -1, 'WITHSCORES')
+  for n = 1, #leases, 2 do
+    local id = leases[n]
     held = held + (tonumber(try('LINDEX', lease_key(id), 0)) or 0)
     if with_stopping then held = held + #stopping_in(state, id) end
   end
-  return held
+  return held, leases[2]
 end
 
 local function save_held(q, held)
