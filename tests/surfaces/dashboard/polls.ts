@@ -4,6 +4,7 @@ import { job } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { pauseMs } from "../../../src/http/dashboard/page/pace.ts";
 import { queuePoll } from "../../../src/http/dashboard/page/queue_poll.ts";
+import { eventually } from "../../support/eventually.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { freePort } from "../../support/kept_server.ts";
 import { LONG } from "../../support/nats_fixture.ts";
@@ -45,9 +46,14 @@ export const SERVERS = {
       connect: (options = {}) => new NatsBroker({ url: nats.url, ...options }),
       damage: (name) => nats.reconfigure(denying(`$JS.API.STREAM.INFO.EDDY_JOBS_${name}`)),
       refuseListing: () => nats.reconfigure(denying("$JS.API.STREAM.NAMES")),
-      /** The messages that clients have sent so far. */
+      /** The messages that clients have sent so far. Waits, because a closing connection is on no list. */
       async cost() {
-        const { connections } = await (await fetch(`http://${monitor}/connz?state=all&limit=10000`)).json();
+        const read = async (path) => (await fetch(`http://${monitor}/${path}`)).json();
+        const { total_connections } = await read("varz");
+        const { connections } = await eventually(
+          () => read("connz?state=closed&limit=10000"),
+          ({ total }) => total >= total_connections,
+        );
         return connections.reduce((sum, one) => sum + one.in_msgs, 0);
       },
       [Symbol.asyncDispose]: () => nats.stop(),
