@@ -11,12 +11,13 @@ import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";
 import { messageIdOfJob } from "../messages/envelope.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import type { Sender } from "../tracking/outbox.ts";
 import { isTracked, type JobRecord, jobRecordKey, trailOf } from "../tracking/record.ts";
-import type { JobEntry } from "../tracking/record_store.ts";
+import type { JobEntry, JobRecords } from "../tracking/record_store.ts";
 import { readFreed, skipRecords } from "./freed_ids.ts";
 import type { Refusal, TakenIds } from "./taken_ids.ts";
 
-type NamedJob = OutgoingJob & { readonly uid: string };
+type NamedJob = OutgoingJob & { readonly uid: string; readonly sender?: Sender };
 export type IdCheck = Refusal | { readonly freedId: string };
 
 export function freesIdAtEnd({ job, dedupeWindowMs }: OutgoingJob): boolean {
@@ -26,14 +27,16 @@ export function freesIdAtEnd({ job, dedupeWindowMs }: OutgoingJob): boolean {
 export class ReusedIds {
   readonly #queue: NatsQueueState;
   readonly #takenIds: TakenIds;
+  readonly #records: JobRecords;
 
-  constructor(queue: NatsQueueState, takenIds: TakenIds) {
+  constructor(queue: NatsQueueState, takenIds: TakenIds, records: JobRecords) {
     this.#queue = queue;
     this.#takenIds = takenIds;
+    this.#records = records;
   }
 
   /** Returns the message id for a job, or the reason not to store it. */
-  async check(api: JetStreamApi, { job: { id }, uid }: NamedJob): Promise<IdCheck> {
+  async check(api: JetStreamApi, { job: { id }, uid, sender }: NamedJob): Promise<IdCheck> {
     const { store } = this.#queue;
     const [own, freed] = await Promise.all([
       store.read<JobRecord>(api, jobRecordKey({ id, uid })),
@@ -54,6 +57,8 @@ export class ReusedIds {
     }
     const last = ended.sort((a, b) => this.#lastSequence(a) - this.#lastSequence(b)).at(-1);
     if (last === undefined) return { freedId: messageIdOfJob(id) };
+    // The new job must find the last one's result, to delete it. A follow-up may be part of that very ack.
+    if (last.value.ending?.kept && !sender) await this.#records.awaitEnd(api, last.key);
     if (ended.length > 1) await skipRecords(this.#queue, api, id, last.revision, freed);
     return { freedId: `after:${last.value.uid}:${id}` };
   }

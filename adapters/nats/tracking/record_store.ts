@@ -9,6 +9,7 @@ import type { RawBody } from "../../../src/broker.ts";
 import { isUrgent } from "../../kit/messages.ts";
 import { getMessage, publishMessage, removeMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import { sleepFor } from "../connection/sleep.ts";
 import { parseLater } from "../delayed/subjects.ts";
 import { isStopping, noteStopping } from "../keys/stopping.ts";
 import type { KeyTurns } from "../keys/turns.ts";
@@ -41,6 +42,9 @@ import {
 } from "./record.ts";
 import type { Results } from "./results.ts";
 import { withoutRevived } from "./revived.ts";
+
+/** The pauses of a wait for a result double up to this, so the wait takes about 2.5 s at most. */
+const MAX_END_PAUSE_MS = 1_280;
 
 export type JobEntry = StateEntry<JobRecord>;
 
@@ -105,6 +109,23 @@ export class JobRecords {
     };
     const entry = await this.#queue.store.update(api, known.key, changed, known);
     if (entry !== undefined && !isSettling(entry.value)) await this.finish(api, entry);
+  }
+
+  /**
+   * Waits while a worker stores a job's result, because its write could undo a deletion. Stores the result
+   * instead if that worker seems dead.
+   */
+  async awaitEnd(api: JetStreamApi, key: string): Promise<JobEntry | undefined> {
+    const { store, options } = this.#queue;
+    for (let pauseMs = 10; ; pauseMs *= 2) {
+      const entry = await store.read<JobRecord>(api, key);
+      const isLate = pauseMs > MAX_END_PAUSE_MS;
+      if (entry?.value.ending === undefined || isLate) {
+        for (const one of await this.withoutRevived(api, entry ? [entry] : [])) await this.finish(api, one);
+        return entry;
+      }
+      await sleepFor(pauseMs, options.setTimer);
+    }
   }
 
   /** Makes the jobs of parked messages ready, and removes the messages. Returns false for each stale one. */

@@ -11,7 +11,6 @@ import { resultOfSignal } from "../../kit/messages.ts";
 import { peeked, withRecord } from "../admin/peek.ts";
 import { allEnded } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
-import { sleepFor } from "../connection/sleep.ts";
 import { originalLocationOf } from "../delivery/destination.ts";
 import { freeIds, type Removed } from "../ids/freed_ids.ts";
 import { hasKeptId } from "../ids/kept_ids.ts";
@@ -34,11 +33,8 @@ import {
   withSignal,
   wokenEarly,
 } from "./record.ts";
-import type { JobEntry, JobRecords } from "./record_store.ts";
+import type { JobRecords } from "./record_store.ts";
 import type { Results } from "./results.ts";
-
-/** The pauses of a wait for a result double up to this, so the wait takes about 2.5 s at most. */
-const MAX_END_PAUSE_MS = 1_280;
 
 type Cancelled = "first" | "all" | "dead";
 
@@ -150,7 +146,7 @@ export class NatsSingleJobs {
       return isMeant() ? cancelled(record, queue.name) : record;
     });
     if (last.state === "done" && which !== "dead") {
-      if (isPending(last)) await this.#awaitEnd(api, key);
+      if (isPending(last)) await records.awaitEnd(api, key);
       return "done";
     }
     if (!isMeant()) return undefined;
@@ -169,29 +165,11 @@ export class NatsSingleJobs {
     await freeIds(queue, api, [hadWindow ? { id, messages: [] } : removed]);
   }
 
-  /**
-   * Waits while a worker stores a job's result, because its write could undo a deletion. Stores the result
-   * instead if that worker seems dead.
-   */
-  async #awaitEnd(api: JetStreamApi, key: string): Promise<JobEntry | undefined> {
-    const { queue, records } = this.#deps;
-    for (let pauseMs = 10; ; pauseMs *= 2) {
-      const entry = await queue.store.read<JobRecord>(api, key);
-      const isLate = pauseMs > MAX_END_PAUSE_MS;
-      if (entry?.value.ending === undefined || isLate) {
-        for (const one of await records.withoutRevived(api, entry ? [entry] : []))
-          await records.finish(api, one);
-        return entry;
-      }
-      await sleepFor(pauseMs, queue.options.setTimer);
-    }
-  }
-
   async forget(api: JetStreamApi, id: string): Promise<boolean> {
-    const { queue, results } = this.#deps;
+    const { queue, records, results } = this.#deps;
     const done = await results.find(api, id);
     if (done === undefined) return false;
-    const entry = await this.#awaitEnd(api, jobRecordKey({ id, uid: done.uid }));
+    const entry = await records.awaitEnd(api, jobRecordKey({ id, uid: done.uid }));
     if (hasOwnId(done.uid)) await freeIds(queue, api, [{ id, messages: entry ? trailOf(entry.value) : [] }]);
     await results.forget(api, await results.entriesOf(api, id));
     return true;

@@ -40,3 +40,26 @@ test("a job runs until its ack has ended, also for a find that began before it",
   expect(during.map(({ state }) => state)).toEqual(["held", "held"]);
   expect(await viewer.find(work, id)).toMatchObject({ state: "done", result: "sent" });
 });
+
+test("a job that takes an id during the last one's ack replaces that one's result", async () => {
+  const [isStoring, mayStore] = [Promise.withResolvers(), Promise.withResolvers()];
+  const work = queue(nats.name(), { dedupeWindow: 0 }).handle(() => "sent", { keepDone: {}, lease: "5m" });
+  const appWith = (gate) => appOn(nats.connect({ openWebSocket: gated(gate) }), work);
+  const worker = appWith(async (text) => {
+    if (!/PUB \S+\.done\./.test(text) || text.includes("DIRECT.GET")) return;
+    isStoring.resolve();
+    await mayStore.promise;
+  });
+  await worker.enqueue(work, "first", { id: "a" });
+  const draining = worker.drain({ budget: { maxJobs: 1 } });
+  await isStoring.promise;
+
+  const caller = appOn(nats.connect(), work);
+  const enqueuing = caller.enqueue(work, "second", { id: "a", delay: "1h" });
+  await Promise.race([enqueuing, Bun.sleep(500)]);
+  mayStore.resolve();
+  expect((await enqueuing).duplicate).toBe(false);
+  await draining;
+  await caller.cancel(work, "a");
+  expect(await caller.find(work, "a")).toBeUndefined();
+});
