@@ -133,6 +133,14 @@ export function driverOf(client: PostgresClient): unknown {
   return (client as { $client?: unknown }).$client ?? client;
 }
 
+/** Returns the password of `postgres`, `Bun.sql` or `pg`, or else `""`. Other clients hide theirs. */
+export function passwordOf(client: PostgresClient): string {
+  const driver = Object(driverOf(client));
+  const { pass, password, connectionString } = Object(driver.options ?? driver);
+  const inUrl = /\/\/[^:]*:(.*)@/.exec(connectionString)?.[1];
+  return [inUrl, pass, password].find((one) => typeof one === "string") ?? "";
+}
+
 /** True for Neon's `neon()`, which sends HTTP requests. Other functions have no `query`. */
 export function isNeonOverHttp(client: PostgresClient): boolean {
   const driver = driverOf(client);

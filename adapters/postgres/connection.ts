@@ -51,6 +51,8 @@ export interface ServerState {
 
 export interface ConnectionOptions {
   readonly query: Query;
+  /** Returns the client's password, which no error may show. */
+  readonly password: () => string;
   /** True if each statement is an HTTP request. */
   readonly isHttp: boolean;
   readonly listen: PostgresListen | undefined;
@@ -130,16 +132,16 @@ export class PostgresConnection {
   ): Promise<Row> {
     const { outer } = this.#options;
     const row = outer ? this.#runWithin<Row>(outer, from, params) : this.#runOrRepeat<Row>(from, params);
-    return withNames(await this.#replyTo(verb, timeoutMs, row), columns);
+    return withNames(await this.#replyTo(verb, timeoutMs, params, row), columns);
   }
 
   /** Sends a whole statement that changes existing tables. */
   async execute(verb: string, timeoutMs: number, text: string, params: Params): Promise<void> {
-    await this.#replyTo(verb, timeoutMs, this.#query(text, params));
+    await this.#replyTo(verb, timeoutMs, params, this.#query(text, params));
   }
 
   /** Waits for a row. Turns errors and the timeout into a `BrokerError`. */
-  async #replyTo<Row>(verb: string, timeoutMs: number, row: Promise<Row>): Promise<Row> {
+  async #replyTo<Row>(verb: string, timeoutMs: number, params: Params, row: Promise<Row>): Promise<Row> {
     const isLate = Promise.withResolvers<never>();
     const sentAt = performance.now();
     const timer = setTimeout(() => {
@@ -151,7 +153,7 @@ export class PostgresConnection {
     try {
       return await Promise.race([row, isLate.promise]);
     } catch (error) {
-      const failure = brokerError(verb, error);
+      const failure = brokerError(verb, error, [...params, this.#options.password()]);
       if (this.#options.outer === undefined) throw failure;
       // Nothing else can succeed in this transaction.
       const cause = { code: sqlState(error) };

@@ -1,10 +1,12 @@
 /**
  * Turns the errors of any client into those that callers of a broker see. The text of a client's error may
- * quote a job, so only its code is shown.
+ * quote a job, so only its code is shown, unless the server refused the connection, the login or the plan.
  *
  * @module
  */
 import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
+import { refusalReason } from "../kit/refusal_reason.ts";
+import type { Params } from "./client.ts";
 
 /** The cures for errors that stay however often a request is sent. */
 const REFUSED: Readonly<Record<string, string>> = {
@@ -24,19 +26,32 @@ const CAUSES: Readonly<Record<string, string>> = {
   "25006": ": it is read-only, like a replica",
   "26000": NO_NAMES,
   "42P05": NO_NAMES,
+  "53000": ": it has used up a resource, or its plan's quota",
   "53100": ": its disk is full",
   "53300": ": it has too many connections",
   "57014": ": its statement_timeout is too short",
 };
 
+/** Poolers send one code for many causes, so the cure of a refusal follows from its words. */
+const CURES: readonly (readonly [reason: RegExp, cure: string])[] = [
+  [/parameter/, ". Remove that parameter from the URL, or correct it"],
+  [/authentication failed|no such|user .*not found/, ". Correct the URL's user, password or database"],
+  [/max.client/, ". Use fewer connections, as with ?max=5 in the URL, or raise the pooler's limit"],
+];
+
 /** Errors after which a statement may have been committed. */
 const UNSURE = /^(?:08|57P|58|XX)/;
 
+/** Only Prisma's errors have `originalCode`. They lack `routine`, and some lack `code`. */
+type ClientError = Readonly<
+  Partial<Record<"code" | "errno" | "originalCode" | "message" | "severity" | "routine", unknown>>
+>;
+
 /** Returns the error of the client below Drizzle or Prisma, which wrap it. */
-function innermost(error: unknown): { readonly code?: unknown; readonly errno?: unknown } {
+function innermost(error: unknown): ClientError {
   const { cause, meta } = Object(error);
   const inner = meta?.driverAdapterError ?? cause;
-  return inner === undefined ? Object(error) : innermost(inner);
+  return typeof inner === "object" ? innermost(inner) : Object(error);
 }
 
 /** Returns the five characters with which Postgres names an error. `Bun.sql` has them in `errno`. */
@@ -50,16 +65,46 @@ export function schemaTooOld(verb: string, what: string): BrokerRefusedError {
   return new BrokerRefusedError("postgres", verb, text);
 }
 
-export function brokerError(verb: string, error: unknown): BrokerError {
-  if (error instanceof BrokerError) return error;
-  const state = sqlState(error);
-  if (state === undefined) {
-    const code = String(innermost(error).code);
-    const shown = /^[A-Z][A-Z_]{2,60}$/.test(code) ? ` (${code})` : "";
-    return new BrokerError("postgres", verb, `Cannot ${verb}: the connection to Postgres failed${shown}`);
+/** Returns the server's text, unless it may be about a statement. */
+function refusalText({ message, severity, routine, originalCode }: ClientError): string | undefined {
+  if (typeof severity === "string") {
+    // SQL cannot raise FATAL. Postgres names the routine that raised an error, and a pooler names none.
+    const isFromPooler = !routine && originalCode === undefined;
+    return severity === "FATAL" || isFromPooler ? String(message) : undefined;
   }
-  const refused = REFUSED[state];
-  if (refused !== undefined) return new BrokerRefusedError("postgres", verb, `Cannot ${verb}: ${refused}`);
-  const message = `Cannot ${verb}: Postgres answered with the error ${state}${CAUSES[state] ?? ""}`;
+  // Neon's client throws this for every status but 400, which a statement's error has.
+  const [, status, body = ""] = /^Server error \(HTTP status (\d{3})\): (.*)/s.exec(String(message)) ?? [];
+  if (status === undefined) return undefined;
+  const said = status.startsWith("4") ? /^\{.*?"message": ?"([^"]*)/s.exec(body)?.[1] : undefined;
+  return `HTTP ${status} ${said ?? ""}`;
+}
+
+function asText(param: Params[number]): string {
+  return typeof param === "string" ? param : new TextDecoder().decode(param);
+}
+
+/** Returns what went wrong, and the cure if Eddy knows one. */
+function describe(error: ClientError, sent: Params | undefined): string {
+  const text = sent && refusalText(error);
+  const reason = sent && text ? ` (${refusalReason(text, sent.map(asText).join(" "))})` : "";
+  const cure = CURES.find(([words]) => words.test(text ?? ""))?.[1] ?? "";
+  const state = sqlState(error) ?? sqlState({ code: error.originalCode });
+  if (state === undefined) {
+    const code = /^[A-Z][A-Z_]{2,60}$/.test(String(error.code)) ? ` (${error.code})` : "";
+    return `the connection to Postgres failed${reason || code}${cure}`;
+  }
+  return (
+    REFUSED[state]?.replace(". ", `${reason}. `) ??
+    `Postgres answered with the error ${state}${reason}${CAUSES[state] ?? cure}`
+  );
+}
+
+/** @param sent a statement's parameters and the password. Without them, no text of the server's is shown. */
+export function brokerError(verb: string, error: unknown, sent?: Params): BrokerError {
+  if (error instanceof BrokerError) return error;
+  const message = `Cannot ${verb}: ${describe(innermost(error), sent)}`;
+  const state = sqlState(error);
+  if (state === undefined) return new BrokerError("postgres", verb, message);
+  if (state in REFUSED) return new BrokerRefusedError("postgres", verb, message);
   return new BrokerError("postgres", verb, message, { unchanged: !UNSURE.test(state) });
 }

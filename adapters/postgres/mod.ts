@@ -55,6 +55,7 @@ import {
   isSameForAllCallers,
   type PostgresClient,
   type PostgresListen,
+  passwordOf,
   queryFunctionOf,
 } from "./client.ts";
 import { PostgresConnection } from "./connection.ts";
@@ -148,6 +149,7 @@ export class PostgresBroker implements Broker {
       connection ??
       new PostgresConnection({
         query,
+        password: () => passwordOf(client),
         isHttp,
         listen,
         hasSpareConnection: () => options.listen !== undefined || hasSpareConnection(client),

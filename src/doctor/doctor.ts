@@ -54,6 +54,9 @@ const LIST_REQUESTS = 30;
 /** Checks leave this many requests for their clean-up, and for the app's own upkeep. */
 const SPARE_REQUESTS = 8;
 
+const CONNECTION_FIX =
+  "Remove the cause that the error names. If it names none, check the broker's URL, and that the broker is running";
+
 /** Runs all checks. A broker's errors become findings. */
 export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
   const { broker, platform, definition, cursor = 0, maxMs = Infinity, signal, onProgress } = options;
@@ -70,7 +73,11 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
       findings.push(...((await diagnostics?.inspect?.()) ?? []));
     } catch (error) {
       const rest = [...CHECK_NAMES, "backlog"].map((check) => skipped(check, "Needs a connection"));
-      findings.push(failedFinding("connection", error), ...rest, ...checkWorkerAlone(options));
+      findings.push(
+        failedFinding("connection", error, CONNECTION_FIX),
+        ...rest,
+        ...checkWorkerAlone(options),
+      );
       return report();
     }
     // These go first, because they may take up the last queues that a plan allows. Deleting them takes an

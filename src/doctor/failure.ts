@@ -9,7 +9,7 @@ export function reasonOf(error: unknown): string {
 }
 
 /** Returns the finding for a check that threw. A refusal names its fix itself. */
-export function failedFinding(check: string, error: unknown): Finding {
+export function failedFinding(check: string, error: unknown, fix: string = BROKER_FIX): Finding {
   if (isEddyError(error) && error.code !== "broker-failed") return failed(check, error.message);
-  return failed(check, reasonOf(error), BROKER_FIX);
+  return failed(check, reasonOf(error), fix);
 }

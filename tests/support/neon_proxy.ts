@@ -37,8 +37,8 @@ export function startNeonProxy(server: PostgresServer): NeonProxy {
         const { fields, rows, command, rowCount } = await pool.query(statement);
         return Response.json({ fields, rows, command, rowCount });
       } catch (error) {
-        const { message, code } = error as pg.DatabaseError;
-        return Response.json({ message, code }, { status: 400 });
+        const { message, code, severity, routine } = error as pg.DatabaseError;
+        return Response.json({ message, code, severity, routine }, { status: 400 });
       }
     },
     websocket: {

@@ -16,12 +16,20 @@ export class PgBouncer {
   readonly #directory: string;
   readonly #server: PostgresServer;
   readonly #keepsStatements: boolean;
+  readonly #password: string;
   #process: KeptProcess | undefined;
 
-  constructor(port: number, directory: string, server: PostgresServer, keepsStatements: boolean) {
+  constructor(
+    port: number,
+    directory: string,
+    server: PostgresServer,
+    keepsStatements: boolean,
+    password: string,
+  ) {
+    this.#password = password;
     this.#keepsStatements = keepsStatements;
     this.#port = port;
-    this.url = `postgres://postgres@127.0.0.1:${port}/postgres`;
+    this.url = `postgres://postgres${password && `:${password}`}@127.0.0.1:${port}/postgres`;
     this.#directory = directory;
     this.#server = server;
   }
@@ -29,7 +37,7 @@ export class PgBouncer {
   async restart(): Promise<void> {
     const config = join(this.#directory, "pgbouncer.ini");
     const users = join(this.#directory, "users.txt");
-    await writeFile(users, '"postgres" ""\n');
+    await writeFile(users, `"postgres" "${this.#password}"\n`);
     await writeFile(
       config,
       `[databases]
@@ -38,7 +46,7 @@ export class PgBouncer {
       listen_addr = 127.0.0.1
       listen_port = ${this.#port}
       unix_socket_dir =
-      auth_type = trust
+      auth_type = ${this.#password ? "scram-sha-256" : "trust"}
       auth_file = ${users}
       pool_mode = transaction
       max_prepared_statements = ${this.#keepsStatements ? 200 : 0}
@@ -65,9 +73,13 @@ export class PgBouncer {
 }
 
 /** @param keepsStatements true to support named statements, as Neon's pooler does. */
-export function startPgBouncer(server: PostgresServer, keepsStatements = false): Promise<PgBouncer> {
+export function startPgBouncer(
+  server: PostgresServer,
+  keepsStatements = false,
+  password = "",
+): Promise<PgBouncer> {
   return startKept(
     "pgbouncer",
-    async (directory) => new PgBouncer(await freePort(), directory, server, keepsStatements),
+    async (directory) => new PgBouncer(await freePort(), directory, server, keepsStatements, password),
   );
 }
