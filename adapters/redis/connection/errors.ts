@@ -2,11 +2,12 @@
  * Turns whatever ends a request into the errors that callers of a broker see.
  *
  * Redis may quote a command with its payload, and `fetch` may quote an address. So only texts that are known
- * to be harmless are repeated, and the original error is never attached as a cause.
+ * to be harmless are repeated, and the reasons of refusals. The original error is never attached as a cause.
  *
  * @module
  */
 import { BrokerError, BrokerRefusedError } from "../../kit/core.ts";
+import { refusalReason } from "../../kit/refusal_reason.ts";
 import { NEWER_FORMAT, SPREAD_FORMAT } from "../format/version.ts";
 
 /**
@@ -102,6 +103,10 @@ const STOPPAGES: readonly (readonly [reply: RegExp, why: string])[] = [
     "has used up its budget; raise the budget, or choose a fixed plan",
   ],
   [
+    /database has reached current [A-Za-z]{1,20} plan limits/,
+    "has used up its plan; choose a larger one, or turn on Auto Upgrade",
+  ],
+  [
     /database has been (?:temporarily rate-limited|suspended)/,
     "is blocked by its provider; ask the provider's support",
   ],
@@ -160,6 +165,27 @@ export function harmlessPartOf(text: string): string {
   return line === undefined ? code : `${code}, line ${line} of the script`;
 }
 
+/** The statuses of a request that was refused before any command ran. A command's error has 400. */
+const REFUSING = [402, 403, 429];
+
+/**
+ * Returns the failure for a refusal whose text Eddy does not know, with the server's reason.
+ *
+ * @param sent the request's body and the token.
+ */
+export function unknownRefusal(status: number, text: string, sent: string): RequestFailure | undefined {
+  if (!REFUSING.includes(status) || HARMLESS.some((one) => one.test(text)) || explained("", text))
+    return undefined;
+  return new RequestFailure(
+    `refuses the request (HTTP ${status} ${refusalReason(text, sent)})`,
+    outcomeOf(text),
+  );
+}
+
+function outcomeOf(text: string): Outcome {
+  return NOTHING_DONE.test(text) ? "unchanged" : "unknown";
+}
+
 /**
  * Returns the failure for an error reply of Redis.
  *
@@ -168,9 +194,22 @@ export function harmlessPartOf(text: string): string {
 export function errorReply(
   verb: string,
   text: string,
-  login = "token",
+  login?: string,
   tokenVariable?: string,
 ): RequestFailure {
+  return (
+    explained(verb, text, login, tokenVariable) ??
+    new RequestFailure(`answered with an error (${harmlessPartOf(text)})`, outcomeOf(text))
+  );
+}
+
+/** Returns the failure for an error reply whose cure Eddy knows. */
+function explained(
+  verb: string,
+  text: string,
+  login = "token",
+  tokenVariable?: string,
+): RequestFailure | undefined {
   if (/^(?:WRONGPASS|unauthorized)/i.test(text)) return refusedToken(tokenVariable);
   if (text.startsWith("NOAUTH")) {
     const why =
@@ -213,15 +252,14 @@ export function errorReply(
   for (const [quota, advice] of Object.entries(QUOTAS)) {
     if (text.includes(quota)) return new RequestFailure(`has reached a quota (${quota}); ${advice}`);
   }
-  const shown = harmlessPartOf(text);
   if (text.startsWith("WRONGTYPE")) {
-    const why = `has a key of this queue with the wrong type (${shown}); find out what wrote it. If another app uses it, choose another prefix. Otherwise remove it`;
+    const why = `has a key of this queue with the wrong type (${harmlessPartOf(text)}); find out what wrote it. If another app uses it, choose another prefix. Otherwise remove it`;
     return new RequestFailure(why);
   }
-  const outcome = NOTHING_DONE.test(text) ? "unchanged" : "unknown";
   for (const [reply, why] of STOPPAGES) {
     const words = reply.exec(text)?.[0];
-    if (words) return new RequestFailure(`answered with an error (${words}), because it ${why}`, outcome);
+    if (words)
+      return new RequestFailure(`answered with an error (${words}), because it ${why}`, outcomeOf(text));
   }
-  return new RequestFailure(`answered with an error (${shown})`, outcome);
+  return undefined;
 }

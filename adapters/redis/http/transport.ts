@@ -16,6 +16,7 @@ import {
   isUnknownPath,
   RequestFailure,
   refusedToken,
+  unknownRefusal,
 } from "../connection/errors.ts";
 import type { RedisClient, WatchOptions } from "../connection/transport.ts";
 import { type HttpPool, poolOf } from "./pool.ts";
@@ -230,7 +231,7 @@ export class HttpClient implements RedisClient {
 
   /** Sends a command of the library's. */
   async #request<T>(request: UpstashRequest, extraMs = 0): Promise<UpstashResponse<T>> {
-    const { request: standIn, onRequest } = this.#options;
+    const { request: standIn, onRequest, token } = this.#options;
     if (standIn !== undefined) {
       onRequest();
       return await standIn(request);
@@ -243,10 +244,14 @@ export class HttpClient implements RedisClient {
     }, stalledMs);
     try {
       const path = request.path?.[0] ? `/${request.path[0]}` : "";
-      const response = await this.post(path, { body: JSON.stringify(request.body), signal: deadline.signal });
+      const body = JSON.stringify(request.body);
+      const response = await this.post(path, { body, signal: deadline.signal });
       const text = await response.text();
       if (path === "/pipeline" && isUnknownPath(response.status, text)) return { error: NO_PIPELINE };
-      return readReply(text, response);
+      const reply = readReply<T>(text, response);
+      const refusal = reply.error && unknownRefusal(response.status, reply.error, `${body} ${token}`);
+      if (refusal) throw refusal;
+      return reply;
     } catch (error) {
       throw connectionFailure(error, deadline.signal.aborted ? this.timeoutMs + extraMs : undefined);
     } finally {
