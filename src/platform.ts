@@ -86,6 +86,8 @@ export interface Platform {
   /** Prints log lines where no `log` is given. Without it they are dropped. */
   readonly log?: LogSink;
   readonly limits: PlatformLimits;
+  /** @internal True if the host ends the invocation after `limits.wallMs`. Else that is only assumed. */
+  readonly endsAtWallMs?: boolean | undefined;
   /** Present if the platform itself limits the requests of an invocation. */
   readonly requestMeter?: RequestMeter | undefined;
   /** @internal Returns how many of `limits.requests` the whole invocation has made, as far as that is known. */

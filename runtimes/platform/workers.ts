@@ -57,6 +57,7 @@ export function platformAlone(options: WorkersPlatformOptions): Platform {
     onStop: () => () => {},
     log: consoleLog,
     limits: workersLimits(plan, trigger, options.limits),
+    endsAtWallMs: trigger !== "request",
     streamMs: options.limits?.wallMs ?? STREAM_MS,
     requestMeter,
     asyncContext: envContext("step"),

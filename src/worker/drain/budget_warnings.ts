@@ -58,9 +58,9 @@ export class BudgetWarnings {
     const { platform, budget, limits, isBackground } = this.#deps;
     const other = isBackground ? "give drainInBackground the option queues, without this queue" : SPLIT;
     if (lacked === "time")
-      return limits.maxMs === platform.limits.wallMs
+      return platform.endsAtWallMs && limits.maxMs >= platform.limits.wallMs
         ? `The host allows no longer maxTime, so ${other}`
-        : `Raise budget.maxTime, which is ${limits.maxMs} ms, or ${other}`;
+        : `Raise budget.maxTime, which is ${limits.maxMs} ms, and any time limit of your function, or ${other}`;
     if (budget.requests.isAtLimit)
       return "Set budget.requestsPerJob to a job's requests that Eddy cannot count, such as redirects";
     if (platform.requestMeter === undefined)

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { platformAlone } from "../../../runtimes/platform/workers.ts";
 import { seededRandom } from "../../../runtimes/simulated.ts";
 import { drained } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
@@ -229,6 +230,11 @@ test.each([50, 10_000])(
   },
 );
 
+function ofWorker(trigger) {
+  const { limits, endsAtWallMs } = platformAlone({ ctx: { waitUntil() {} }, trigger });
+  return [{ wallMs: limits.wallMs }, endsAtWallMs];
+}
+
 describe("a drain that cuts jobs short", () => {
   test.each([
     ["budget.maxTime, which is 5000 ms", { maxMs: 5_000 }, (world) => world.platform.sleep(9_000)],
@@ -239,6 +245,18 @@ describe("a drain that cuts jobs short", () => {
     const work = queue("work").handle((job) => spend(world, job), { concurrency: 3 });
     const { cutShort, warnings } = await crons(world, [work], budget, 1);
     expect([cutShort, warnings]).toEqual([3, [expect.stringContaining(setting)]]);
+  });
+
+  test.each([
+    ["Vercel", { wallMs: 50_000 }, undefined, "Raise budget.maxTime, which is 50000 ms"],
+    ["a Worker's request", ...ofWorker("request"), "Raise budget.maxTime, which is 60000 ms"],
+    ["a Worker's cron", ...ofWorker("cron"), "The host allows no longer maxTime"],
+  ])("advises a longer time only if the host allows one: %s", async (_, limits, endsAtWallMs, advice) => {
+    const world = new World({ simulated: { limits } });
+    Object.assign(world.platform, { endsAtWallMs });
+    await world.add(1);
+    const work = queue("work").handle(() => world.platform.sleep(limits.wallMs + 9_000));
+    expect((await crons(world, [work], {}, 1)).warnings).toEqual([expect.stringContaining(advice)]);
   });
 
   test("does not warn of a run that stops between two steps", async () => {
