@@ -258,8 +258,11 @@ export class Provisioning {
   async #removeIfSkipping(api: JetStreamApi, consumer: Consumer, info: ConsumerInfo): Promise<boolean> {
     if (!(await skipsJobs(api, consumer, info))) return false;
     const { stream, name } = consumer;
+    const fix = api.session.isOlderThan("2.11")
+      ? "Update nats-server"
+      : "Check that the server's disk has room";
     this.#queue.link.warn(
-      `After a crash of nats-server, the consumer ${name} of the stream ${stream} would skip jobs. Eddy deletes it and creates it again. Update nats-server`,
+      `After a crash of nats-server, the consumer ${name} of the stream ${stream} would skip jobs. Eddy deletes it and creates it again. ${fix}`,
       true,
     );
     await unless(CONSUMER_NOT_FOUND, api.ask(`CONSUMER.DELETE.${stream}.${name}`));

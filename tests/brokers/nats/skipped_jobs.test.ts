@@ -3,7 +3,7 @@
  * from 1 again. These tests remove the file themselves, because that moment lasts microseconds.
  */
 import { expect, test } from "bun:test";
-import { readdir, rm } from "node:fs/promises";
+import { cp, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { ACK, ids, idsOf, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import type { BrokerQueue, NewJob } from "../../../src/broker.ts";
@@ -11,6 +11,7 @@ import { eventually } from "../../support/eventually.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
 
 const nats = natsForFile();
+const newest = natsForFile(undefined, { version: "newest" });
 
 /** Runs jobs until so many have come. Returns their ids. */
 async function run(queue: BrokerQueue, count: number): Promise<string[]> {
@@ -51,6 +52,27 @@ test.each([
   const worker = await nats.open(name, { onWarning: (text) => warnings.push(text) });
   expect(await run(worker, count)).toEqual(wanted);
   expect(warnings).toEqual([expect.stringContaining(`eddy_${priority} of the stream EDDY_JOBS_${name}`)]);
+});
+
+test.each([
+  ["2.10", nats, "Update nats-server"],
+  ["the newest server", newest, "Check that the server's disk has room"],
+])("if the stream's files miss the last acks, the advice fits %s", async (_, on, advice) => {
+  const name = on.name();
+  await put(await on.open(name), "a", "b");
+  const folder = on.server.messagesFolder(`EDDY_JOBS_${name}`);
+  const earlier = join(folder, "../earlier");
+  await on.server.shutDown();
+  await cp(folder, earlier, { recursive: true });
+  await on.kill();
+  await run(await on.open(name), 2);
+  await on.server.shutDown();
+  await rm(folder, { recursive: true });
+  await cp(earlier, folder, { recursive: true });
+  await on.kill();
+  const warnings: string[] = [];
+  await take(await on.open(name, { onWarning: (text) => warnings.push(text) }));
+  expect(warnings).toEqual([expect.stringContaining(`creates it again. ${advice}`)]);
 });
 
 test("workers that reconnect together get the jobs that come later", async () => {
