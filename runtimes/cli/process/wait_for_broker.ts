@@ -9,7 +9,7 @@ import type { Platform } from "../../../src/platform.ts";
 import { brokerBackoffMs, sleep } from "../../../src/util/async.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 
-/** Starts a worker, and retries while its broker cannot be reached. Returns undefined after a stop signal. */
+/** Starts a worker, and retries while its broker is unavailable. Returns undefined after a stop signal. */
 export async function waitForBroker(
   start: () => Promise<RunningWorker>,
   platform: Platform,
@@ -22,7 +22,7 @@ export async function waitForBroker(
     } catch (error) {
       if (!isEddyError(error) || error.code !== "broker-failed") throw error;
       const retryInMs = Math.round(brokerBackoffMs(failures, platform.random()));
-      log("warn", "The broker cannot be reached; retrying", { error: error.message, retryInMs });
+      log("warn", "The broker is unavailable; retrying", { error: error.message, retryInMs });
       await sleep(platform, retryInMs, stopping);
     }
   }

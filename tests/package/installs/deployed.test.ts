@@ -168,7 +168,7 @@ describe.each(Object.entries(RUNTIMES))("%s", (runtime, { programs, add, run, sa
       const [port, brokerPort] = [await freePort(), await freePort()];
       const env = BROKERS[name].env(brokerPort);
       const app = stack.use(contain(command, { ...env, PORT: String(port) }));
-      await app.outputs(RegExp(`Serving HTTP url=http://0.0.0.0:${port}\n.*cannot be reached`, "s"));
+      await app.outputs(RegExp(`Serving HTTP url=http://0.0.0.0:${port}\n.*broker is unavailable`, "s"));
       const { url } = stack.use(await startNginx(`http://127.0.0.1:${port}`));
       const health = async () => await (await fetch(`${url}/health`)).json();
       expect((await fetch(url)).status).toBe(200);

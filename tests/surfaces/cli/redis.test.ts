@@ -117,7 +117,7 @@ test("with --wait a worker starts when the broker can be reached", async () => {
   const env = { ...reach(`http://127.0.0.1:${port}`), EDDY_TEST_URL: server.url };
   const http = await freePort();
   await using worker = startEddy(["worker", HELD, "--wait", "--http", String(http)], { env });
-  await worker.outputs(/WARN {2}The broker cannot be reached; retrying/);
+  await worker.outputs(/WARN {2}The broker is unavailable; retrying/);
   const health = await fetch(`http://127.0.0.1:${http}/health`);
   expect([health.status, await health.json()]).toEqual([503, expect.objectContaining({ code: "starting" })]);
   const gateway = startGateway({ redis: redis.server.url, token: TOKEN, port });
