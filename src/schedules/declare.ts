@@ -129,13 +129,38 @@ function isTimeZone(name: unknown): boolean {
 }
 
 function assertEverDue(expression: string, purpose: string): void {
-  let why = "it is never due";
+  const why = whyNeverDue(expression);
+  if (why === undefined) return;
+  const message = otherDialectAdvice(String(expression)) ?? `${why}. Expected one such as "0 3 * * *"`;
+  throw invalid("expression", expression, purpose, message);
+}
+
+function whyNeverDue(cron: string): string | undefined {
   try {
-    if (timesOf({ cron: expression }).next(SOME_TIME) !== Number.POSITIVE_INFINITY) return;
+    return timesOf({ cron }).next(SOME_TIME) === Number.POSITIVE_INFINITY ? "it is never due" : undefined;
   } catch (error) {
-    why = error instanceof Error ? error.message.replace(/^\w+: /, "") : "it is malformed";
+    return error instanceof Error ? error.message.replace(/^\w+: /, "") : "it is malformed";
   }
-  throw invalid("expression", expression, purpose, `${why}. Expected one such as "0 3 * * *"`);
+}
+
+/** The last second, minute, hour, day and month. Schedulers disagree on the last weekday. */
+const LAST_VALUES = [59, 59, 23, 31, 12];
+
+/** Says how to write another scheduler's `TZ=…` or `0/15`. Returns undefined if that would be refused too. */
+function otherDialectAdvice(expression: string): string | undefined {
+  const fields = expression.trim().split(/\s+/);
+  const timeZone = /^(?:CRON_)?TZ=(.+)/.exec(fields[0] ?? "")?.[1];
+  const cron = fields
+    .slice(timeZone === undefined ? 0 : 1)
+    .map((field, index, { length }) => {
+      const last = LAST_VALUES[index + 6 - length];
+      return last === undefined ? field : field.replace(/(?<=^|,)\w+(?=\/)/g, `$&-${last}`);
+    })
+    .join(" ");
+  if (whyNeverDue(cron) !== undefined || !isTimeZone(timeZone ?? "UTC")) return undefined;
+  return timeZone === undefined
+    ? `a step needs a range. Write "${cron}"`
+    : `the time zone is an option. Write "${cron}", and pass { timeZone: "${timeZone}" }`;
 }
 
 function assertOverlap(missed: MissedRuns, overlap: Schedule["overlap"], purpose: string): void {

@@ -51,6 +51,37 @@ test("what cannot work is refused with the reason", () => {
   for (const [declare, message] of wrong) expect(declare).toThrow(message);
 });
 
+test.each([
+  ["TZ=Europe/London 30 7 * * *", ["07-01T06:30:00", "07-02T06:30:00"]],
+  ["CRON_TZ=Asia/Tokyo 0 30 7 * * *", ["07-01T22:30:00", "07-02T22:30:00"]],
+  ["0/15 * * * *", ["07-01T00:15:00", "07-01T00:30:00", "07-01T00:45:00", "07-01T01:00:00"]],
+  ["9/50 * * * * ?", ["07-01T00:00:09", "07-01T00:00:59", "07-01T00:01:09"]],
+  ["0 1,3/20 * * *", ["07-01T01:00:00", "07-01T03:00:00", "07-01T23:00:00", "07-02T01:00:00"]],
+  ["0 0 1/30 JUL/5 *", ["07-31T00:00:00", "12-01T00:00:00", "12-31T00:00:00"]],
+  ["TZ=Asia/Tokyo 0/30 10-12/2 * * *", ["07-01T01:00:00", "07-01T01:30:00", "07-01T03:00:00"]],
+])("the refusal of %s names an expression with the same times", (expression, times) => {
+  const [, advised, timeZone] = /Write "(.+?)"(?:, and pass { timeZone: "(.+)" })?$/.exec(
+    refusalOf(expression),
+  );
+  const { next } = timesOf(cron("a", advised, work, {}, { timeZone }));
+  const due = [next(Date.UTC(2030, 6, 1))];
+  while (due.length < times.length) due.push(next(due.at(-1)));
+  expect(due.map((at) => new Date(at).toISOString().slice(5, 19))).toEqual(times);
+});
+
+test.each(["TZ=Mars/Base 30 7 * * *", "TZ=UTC 61 7 * * *", "TZ=UTC", "60/15 * * * *", "0 0 * * 1/2"])(
+  "the refusal of %s advises nothing that is wrong or a guess",
+  (expression) => expect(refusalOf(expression)).toEndWith('Expected one such as "0 3 * * *"'),
+);
+
+function refusalOf(expression) {
+  try {
+    cron("a", expression, work, {});
+  } catch (error) {
+    return error.message;
+  }
+}
+
 test("days of the week are numbers from Sunday, or names", () => {
   const friday = Date.UTC(2027, 2, 5, 12);
   const next = (days: string) => new Date(timesOf({ cron: `0 9 * * ${days}` }).next(friday)).toUTCString();
