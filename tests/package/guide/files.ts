@@ -17,10 +17,12 @@ export function filesAfter(last: Page): Record<string, string> {
       const [, name, continued] = FILE_LINE.exec(body) ?? [];
       if (name !== undefined) files[name] = continued ? `${files[name]}\n${body}` : body;
     }
-    const [, queue, option] =
-      /Add `(\w+)` to the queues in `worker.ts`(?:, and pass `([^`]+)`)?/.exec(text) ?? [];
+    const [, options] = /`worker.ts`, (?:and )?pass `([^`]+)`/.exec(text) ?? [];
+    if (options !== undefined)
+      files["worker.ts"] = `${files["worker.ts"]}`.replace("queues: [", `${options},\n  $&`);
+    const [, queue] = /Add `(\w+)` to the queues in `worker.ts`/.exec(text) ?? [];
     if (queue === undefined) continue;
-    const listed = files["worker.ts"]?.replace("queues: [", `${option ? `${option}, ` : ""}$&${queue}, `);
+    const listed = files["worker.ts"]?.replace("queues: [", `$&${queue}, `);
     files["worker.ts"] = `import { ${queue} } from "./${queue}.ts";\n${listed}`;
   }
   return files;
