@@ -145,7 +145,7 @@ export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMe
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export type { JobRef } from "./port/signals.ts";
 export type { ProducerDeps } from "./producer/producer.ts";
-export type { ClearOptions, QueueCounts, RedriveOptions } from "./producer/queue_control.ts";
+export type { ClearOptions, QueueCounts, RedriveOptions, RetryNowOptions } from "./producer/queue_control.ts";
 export type { BulkOptions, ListOptions, RunQuery } from "./producer/run_queries.ts";
 export type { JobDetails, ResultOptions } from "./producer/single_jobs.ts";
 export type { JobPage, PeekQuery } from "./producer/whole_queues.ts";

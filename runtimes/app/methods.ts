@@ -125,7 +125,7 @@ export const METHODS: { readonly [Name in MethodName]: Method<Name> } = {
   limits: READS,
   counts: { writes: false, covers: "queue" },
   redrive: { writes: true, covers: "queue" },
-  retryNow: { writes: true, covers: "queue" },
+  retryNow: { writes: true, covers: "matches" },
   clear: { writes: true, covers: "queue" },
   pauseQueue: { writes: true, covers: "queue" },
   resumeQueue: { writes: true, covers: "queue" },

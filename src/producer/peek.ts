@@ -4,7 +4,6 @@
  * @module
  */
 import type { BrokerQueue, JobState, PeekedJob, PeekOptions } from "../broker.ts";
-import { withoutMark } from "../define/checked.ts";
 import { escapeId, shownId } from "../names.ts";
 import { searchFor } from "../util/search.ts";
 
@@ -15,7 +14,7 @@ export function withShownIds(job: PeekedJob): PeekedJob {
   return id === job.id && key === job.key ? job : { ...job, id, ...(key !== undefined && { key }) };
 }
 
-/** Calls a queue's `peek`. The search and the returned jobs have the users' ids, not the stored ones. */
+/** Calls a queue's `peek`. The search is for the users' ids, and the returned jobs have the stored ones. */
 export async function peekJobs(
   peek: NonNullable<BrokerQueue["peek"]>,
   state: JobState,
@@ -30,8 +29,7 @@ export async function peekJobs(
     for (let asked = most; ; asked *= 8) {
       const jobs = await peek(state, asked, { ...options, search: text });
       const hits = jobs.filter(isHit);
-      if (hits.length >= most || jobs.length < asked)
-        return hits.slice(0, most).map((job) => withShownIds({ ...job, headers: withoutMark(job.headers) }));
+      if (hits.length >= most || jobs.length < asked) return hits.slice(0, most);
     }
   }
 

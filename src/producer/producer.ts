@@ -63,15 +63,16 @@ import {
   countJobs,
   type QueueCounts,
   type RedriveOptions,
+  type RetryNowOptions,
 } from "./queue_control.ts";
 import type { Redriven } from "./redrive.ts";
 import { type EnqueueFailure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
-import { retryQueue } from "./retry_now.ts";
 import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "./run_queries.ts";
 import { SharedRequests } from "./shared_requests.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
 import {
   clearStates,
+  endBackoffs,
   type JobPage,
   type PeekQuery,
   pauseFor,
@@ -488,8 +489,8 @@ export class Producer {
   }
 
   /** Ends the backoff of each job and step that waits for a retry. Attempts and limits stay. */
-  async retryNow(queue: QueueName): Promise<BulkResult> {
-    return retryQueue(await this.#whole(queue));
+  async retryNow(queue: QueueName, options: RetryNowOptions = {}): Promise<BulkResult> {
+    return endBackoffs(await this.#whole(queue), options);
   }
 
   /** Deletes the jobs in these states, and returns how many. Runs are not undone. */

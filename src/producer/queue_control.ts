@@ -35,6 +35,11 @@ export interface RedriveOptions {
   readonly limit?: number | undefined;
 }
 
+export interface RetryNowOptions {
+  /** Selects the jobs and runs with exactly this key. Default: all. */
+  readonly key?: string;
+}
+
 export const JOB_STATES: Readonly<Record<CountedState, JobState>> = {
   ready: "ready",
   delayed: "delayed",

@@ -1,5 +1,5 @@
 /**
- * Ends the backoff of every job and step of a queue that waits for a retry.
+ * Ends the backoff of the jobs and steps of a queue that wait for a retry: of all, or of those that match.
  *
  * A job that fails again returns to the delayed ones at any place. So pages follow the order of the enqueues,
  * which does not change, and take each job once.
@@ -10,15 +10,18 @@ import * as v from "valibot";
 import { type BrokerQueue, type KeyRules, offers, type PeekedJob } from "../broker.ts";
 import { notSupported } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import type { BulkPage, BulkRefusal, BulkResult } from "../job/list/types.ts";
+import { entryOf, timeOf } from "../job/list/entries.ts";
+import type { BulkPage, BulkRefusal, BulkResult, RetryFilter } from "../job/list/types.ts";
 import { readSaved } from "../job/saved.ts";
 import { waitingFor } from "../job/waits/details.ts";
 import { shownId } from "../names.ts";
 import { endDelays } from "../workflow/control.ts";
 import { entriesOf } from "../workflow/journal/details.ts";
 import { Journal } from "../workflow/journal/journal.ts";
+import { matches } from "../workflow/list/list.ts";
 import { forAll } from "./bulk_changes.ts";
-import { firstJobs, maxListed } from "./job_pages.ts";
+import { findJobs } from "./find_jobs.ts";
+import { maxListed } from "./job_pages.ts";
 import { waitsForRetry } from "./shown_job.ts";
 
 /** If one of this many jobs at the end of a full list is a retry, more may follow. */
@@ -46,22 +49,23 @@ export const RETRY_CURSOR = v.optional(v.pipe(v.string(CURSOR_HELP), v.regex(CUR
 type Retried = boolean | string;
 
 /** Takes all retries that the invocation has requests for. */
-export async function retryQueue(target: ControlTarget): Promise<BulkResult> {
-  const { cursor, left, ...result } = await retryFrom(target, "", Infinity);
+export async function retryQueue(target: ControlTarget, filter: RetryFilter): Promise<BulkResult> {
+  const { cursor, left, ...result } = await retryFrom(target, filter, "", Infinity);
   if (cursor === undefined) return result;
   if (result.changed > 0) return { ...result, isIncomplete: true };
   // A repeat would spend its requests on the same jobs.
   return { ...result, refused: [...result.refused, ...left.map((job) => refusal(target, job, NO_REQUESTS))] };
 }
 
-export async function retryPage(target: ControlTarget, cursor = ""): Promise<BulkPage> {
-  const { left: _, ...page } = await retryFrom(target, cursor, PAGE_MS);
+export async function retryPage(target: ControlTarget, filter: RetryFilter, cursor = ""): Promise<BulkPage> {
+  const { left: _, ...page } = await retryFrom(target, filter, cursor, PAGE_MS);
   return page;
 }
 
 /** Returns a page, and the retries that it has not tried. */
 async function retryFrom(
   target: ControlTarget,
+  filter: RetryFilter,
   cursor: string,
   forMs: number,
 ): Promise<BulkPage & { readonly left: readonly PeekedJob[] }> {
@@ -69,9 +73,14 @@ async function retryFrom(
   if (!offers(queue, "find") || !offers(queue, "runNow")) throw notSupported(broker, "retryNow", "");
   const lastRequest = broker.requests + 0.8 * platform.limits.requests;
   const limit = maxListed(target);
-  const delayed = await firstJobs(target, "delayed", { limit, withBodies: false });
-  const byId = Map.groupBy(delayed, ({ id }) => id);
-  const all = delayed
+  const { jobs, read, isPartial } = await findJobs(target, "delayed", {
+    ...filter,
+    limit,
+    withBodies: false,
+  });
+  const byId = Map.groupBy(new Set([...read, ...jobs]), ({ id }) => id);
+  const all = jobs
+    .filter((job) => matchesAsRun(job, filter))
     .map((job) => ({ job, place: placeOf(job) }))
     .sort((a, b) => (a.place < b.place ? -1 : 1));
   const [, until = all.at(-1)?.place.slice(0, 15) ?? "", after = ""] = CURSOR.exec(cursor) ?? [];
@@ -79,9 +88,12 @@ async function retryFrom(
     .filter(({ job, place }) => place > after && place.slice(0, 15) <= until && waitsForRetry(job))
     .map(({ job }) => job);
   const rules = left.some(({ key }) => key !== undefined) ? await keyRulesOf(queue) : () => ({});
-  const listEnd = delayed.length === limit ? delayed.slice(-LIST_END) : [];
-  // A repeat sees further retries only if these make room for them.
-  const atEnd = new Set(listEnd.filter((job) => left.includes(job)));
+  const listEnd = isPartial || read.length === limit ? read.slice(-LIST_END) : [];
+  const matching = new Set(all.map(({ job }) => job));
+  // A repeat sees further retries only if these make room for them. Other retries may hide some too.
+  const atEnd = new Set(
+    listEnd.filter((job) => (matching.has(job) ? left.includes(job) : waitsForRetry(job))),
+  );
 
   const endsAt = platform.wallNow() + forMs;
   const refused: BulkRefusal[] = [];
@@ -110,6 +122,14 @@ async function retryFrom(
       return { ...page, cursor: `${until}-${placeOf(group.at(-1) as PeekedJob)}` };
     perJob = (broker.requests - before) / group.length;
   }
+}
+
+function matchesAsRun(job: PeekedJob, { tag, step, since, until }: RetryFilter): boolean {
+  if ((tag ?? step ?? since ?? until) === undefined) return true;
+  const { listing } = readSaved(job.saved);
+  if (listing === undefined) return false;
+  const at = timeOf(listing.place);
+  return at >= (since ?? 0) && at < (until ?? Infinity) && matches(entryOf(job, listing), { tag, step }, 0);
 }
 
 function refusal({ queue }: ControlTarget, { id }: PeekedJob, reason: string): BulkRefusal {
@@ -141,7 +161,7 @@ async function retry(
   // A broker delays a key's next job until its start, and `runNow` would end that delay too.
   if (dueInMs <= 2 * intervalMs) return TOO_SOON;
   const job = await queue.find?.(listed.id);
-  if (job && job.enqueuedAt !== listed.enqueuedAt) return SHARES_ID;
+  if (job && (job.enqueuedAt !== listed.enqueuedAt || job.key !== listed.key)) return SHARES_ID;
   if (job === undefined || job.dueAt !== listed.dueAt || !waitsForRetry(job)) return false;
   const saved = readSaved(job.saved);
   // A run's saved text shows only its first waits.

@@ -90,9 +90,16 @@ export function listedJob(peeked: PeekedJob, withBody: ShownBodies): Record<stri
     : job;
   const saved = readSaved(peeked.saved);
   const run = runOf(job, saved);
-  const error = waitsForRetry(peeked) && (run ? saved.listing?.error : saved.failure?.message);
+  const error = errorOf(peeked);
   const known = { ...triedOf(peeked), ...(run && { run }), ...(error && { error }) };
   return shownWithBody({ ...listed, ...known, body: job.body }, withBody);
+}
+
+/** Returns why a job became a dead letter, or why it waits for a retry. */
+export function errorOf(job: PeekedJob): string | undefined {
+  if (!waitsForRetry(job)) return job.error;
+  const saved = readSaved(job.saved);
+  return (runOf(job, saved) ? saved.listing?.error : saved.failure?.message) || job.error;
 }
 
 /** True for a job or a run in a backoff. A free retry leaves no attempt behind, but a list of failures. */

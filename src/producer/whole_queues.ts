@@ -10,6 +10,7 @@ import type { QueueRef } from "../define/enqueue_options.ts";
 import { describeThrown, InvalidOptionError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { ID } from "../job/enqueue/new_jobs.ts";
+import type { BulkResult } from "../job/list/types.ts";
 import { FOR_MS } from "../job/paused_keys/changes.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { invalid, options, validate, validateValue, whole } from "../util/validate.ts";
@@ -22,8 +23,10 @@ import {
   JOB_STATES,
   pauseQueue,
   type RedriveOptions,
+  type RetryNowOptions,
 } from "./queue_control.ts";
 import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "./redrive.ts";
+import { retryQueue } from "./retry_now.ts";
 import { detailsOf, type JobDetails } from "./single_jobs.ts";
 
 export interface PeekQuery {
@@ -53,6 +56,7 @@ const PEEK = options({
 });
 const CLEAR = options({ state: v.optional(v.unknown()) });
 const REDRIVE = options({ ids: v.optional(v.array(ID, "a list of ids")), limit: v.optional(whole(1)) });
+const RETRY = options({ key: v.optional(ID) });
 const PAUSE = options({ forMs: FOR_MS });
 
 export async function peekPage<Body>(
@@ -91,6 +95,13 @@ export async function redriveQueue(target: ControlTarget, given: RedriveOptions)
   return ids
     ? redriveByIds(target, ids)
     : { absent: [], ...(await redriveOldest(target, limit ?? MAX_REDRIVEN)) };
+}
+
+export function endBackoffs(target: ControlTarget, given: RetryNowOptions): Promise<BulkResult> {
+  const purpose = `to retry the jobs of queue ${target.queue.name}`;
+  const filter = validate(RETRY, given, purpose);
+  assertSet(given, "key", purpose);
+  return retryQueue(target, filter);
 }
 
 export function pauseFor(target: ControlTarget, given: object): Promise<void> {

@@ -166,6 +166,106 @@ describe.each(Object.keys(ALL))("%s", (name) => {
     expect(waitingFor.map(({ kind }) => kind)).toEqual(["retry", "signal"]);
   }, 300_000);
 
+  const KEYS = ["acme", "acme-eu", "ACME", "a b|ü%20", undefined];
+  test.each(["jobs", "runs"])("a key takes exactly its own %s", async (kind) => {
+    await using app = appWith((work, note) =>
+      kind === "jobs"
+        ? work.handle(({ body }) => fail(note(body)), SLOW)
+        : work.workflow((run) => run.step("call", () => fail(note(run.body))), SLOW),
+    );
+    const { jobs, work, calls } = app;
+    const all = KEYS.flatMap((key) => many(2, () => ({ body: key ?? "none", key })));
+    await jobs.enqueueMany(work, [...all, { body: "later", key: "acme", delay: "2h" }]);
+    await app.settle(11);
+    for (const key of ["", undefined, 7, "a\nb"])
+      await expect(jobs.retryNow(work, { key })).rejects.toThrow(/^(Invalid|Missing) key/);
+    await expect(jobs.retryNow(work, { kye: "acme" })).rejects.toThrow('"key"');
+    await using routes = routesOf(app);
+    expect((await routes.ask("retry-now", { key: "" })).status).toBe(400);
+    expect(await jobs.retryNow(work, { key: "acm" })).toEqual({ changed: 0, refused: [] });
+    for (const key of ["acme", "a b|ü%20"]) {
+      calls.length = 0;
+      expect(await jobs.retryNow(work, { key })).toEqual({ changed: 2, refused: [] });
+      await app.settle(11);
+      expect(calls).toEqual([key, key]);
+    }
+  });
+
+  test("a key spares another key's job with the same id", async () => {
+    const debounced = { id: "draft", unique: "latest" };
+    await using app = appWith((work, note) =>
+      work.handle(async ({ body, attempt }) => {
+        note(body);
+        if (attempt === 1)
+          await app.jobs.enqueue(app.work, "second", { ...debounced, key: "bob", delay: "30m" });
+        fail();
+      }, SLOW),
+    );
+    await app.jobs.enqueue(app.work, "first", { ...debounced, key: "ada" });
+    await app.settle(2);
+    const { changed, refused } = await app.jobs.retryNow(app.work, { key: "ada" });
+    await app.settle(2);
+    expect([changed + refused.length, app.calls]).toEqual([1, Array(1 + changed).fill("first")]);
+  });
+
+  test.each(["jobs", "runs"])("takes the %s that a list finds by their errors", async (kind) => {
+    const errors = ["Order 1 at acme", "Order 22 at acme", "Order 3 at acme-eu", "Status 502"];
+    await using app = appWith((work, note) => {
+      const send = (body) => {
+        note(body);
+        throw new Error("Request failed", { cause: new Error(body) });
+      };
+      return kind === "jobs"
+        ? work.handle(({ body }) => send(body), SLOW)
+        : work.workflow((run) => run.step("call", () => send(run.body)), SLOW);
+    });
+    await app.jobs.enqueueMany(app.work, [
+      ...errors.map((body, n) => ({ body, id: `job ${"abcd"[n]}` })),
+      ...many(30, (n) => ({ body: "later", id: `later${n}`, delay: "30m" })),
+    ]);
+    await app.settle(34);
+    await using routes = routesOf(app);
+    for (const [filter, wanted] of [
+      [{ search: "status 502" }, errors.slice(3)],
+      [{ search: "at acme" }, errors.slice(0, 3)],
+      [{ search: "job b" }, errors.slice(1, 2)],
+      [{ error: "Order … at acme" }, errors.slice(0, 2)],
+      [{ search: "nothing" }, []],
+    ]) {
+      const path = `delayed?bodies=true&${new URLSearchParams(filter)}`;
+      const { jobs, isPartial } = await (await routes.ask(path)).json();
+      expect([jobs.map(({ body }) => JSON.parse(body)).sort(), isPartial]).toEqual([wanted, undefined]);
+      const first = await (await routes.ask(`${path}&limit=1`)).json();
+      expect(first.jobs).toEqual(jobs.slice(0, 1));
+      app.calls.length = 0;
+      await allPages(async (cursor) => (await routes.ask("retry-now", { ...filter, cursor })).json());
+      await app.settle(34);
+      expect(app.calls.sort()).toEqual(wanted);
+    }
+  });
+
+  test("takes the runs that the list of runs finds", async () => {
+    await using app = appWith((work, note) =>
+      work.workflow((run) => run.step(run.body, () => fail(note(run.id))), SLOW),
+    );
+    await app.jobs.enqueue(app.work, "mail", { id: "a", tags: ["eu"] });
+    await app.jobs.enqueue(app.work, "bill", { id: "b" });
+    await app.settle(2);
+    await using routes = routesOf(app);
+    const since = Date.now() + 60_000;
+    for (const [filter, wanted] of [
+      [{ tag: "eu" }, ["a"]],
+      [{ step: "bill", until: since }, ["b"]],
+      [{ since }, []],
+      [{ until: 1 }, []],
+    ]) {
+      app.calls.length = 0;
+      await routes.ask("retry-now", filter);
+      await app.settle(2);
+      expect(app.calls).toEqual(wanted);
+    }
+  });
+
   test("leaves an id that a delayed job shares", async () => {
     const debounced = { id: "draft", unique: "latest" };
     await using app = appWith((work, note) =>
@@ -276,19 +376,24 @@ describe("beside more delayed jobs than it lists", () => {
       });
       return await use(broker).finally(() => broker.close());
     };
-    const page = (cursor) =>
+    const apiOn = (broker) => createApp({ broker, platform, definition: jobs.worker(), requireToken: false });
+    const page = (cursor, filter) =>
       invoke(async (broker) => {
-        const api = createApp({ broker, platform, definition: jobs.worker(), requireToken: false });
+        const api = apiOn(broker);
         const init = {
           method: "POST",
-          body: JSON.stringify({ cursor }),
+          body: JSON.stringify({ ...filter, cursor }),
           headers: { "content-type": "application/json" },
         };
         return (await api.request(`/v1/queues/${work.name}/retry-now`, init)).json();
       });
     return {
-      call: () => invoke((broker) => new Producer({ broker, platform }).retryNow(work)),
-      route: () => allPages(page),
+      call: (filter) => invoke((broker) => new Producer({ broker, platform }).retryNow(work, filter)),
+      route: (filter) => allPages((cursor) => page(cursor, filter)),
+      list: (query) =>
+        invoke(async (broker) =>
+          (await apiOn(broker).request(`/v1/queues/${work.name}/delayed?${query}`)).json(),
+        ),
     };
   }
 
@@ -325,6 +430,30 @@ describe("beside more delayed jobs than it lists", () => {
     expect(await inWorker(store, app).call()).toEqual({ changed: 0, refused: [] });
   });
 
+  test("a list says that it searched only a part, and a search takes no other jobs than it shows", async () => {
+    const store = ALL.memory();
+    await using app = await crowded(store.connect, { retries: 3, reminders: 10_000, delay: "30m" });
+    await app.jobs.enqueueMany(app.work, [
+      { body: 0, id: "order-503" },
+      { body: 0, key: "acme" },
+    ]);
+    while ((await app.jobs.counts(app.work)).ready > 0) await app.jobs.drain({ budget: { maxWaitMs: 0 } });
+    const { list, route, call } = inWorker(store, app);
+    expect(await list("search=status")).toMatchObject({ jobs: [], isPartial: true });
+    expect(await route({ search: "status" })).toEqual({ changed: 0, refused: [] });
+    expect(await list("search=order-")).toMatchObject({ jobs: [{ id: "order-503" }], isPartial: true });
+    expect(await route({ search: "order-" })).toEqual({ changed: 1, refused: [] });
+    expect(await call({ key: "acme" })).toEqual({ changed: 1, refused: [] });
+  });
+
+  test("a search is incomplete while a repeat gets further", async () => {
+    const store = ALL.memory();
+    await using app = await crowded(store.connect, { retries: 150, reminders: 9_900, delay: "30m" });
+    const retryNow = () => inWorker(store, app).route({ search: "status" });
+    expect(await retryNow()).toEqual({ changed: 100, refused: [], isIncomplete: true });
+    expect(await retryNow()).toEqual({ changed: 50, refused: [] });
+  });
+
   test("if refused jobs take all requests, it names the others too", async () => {
     const store = ALL.memory();
     const work = queue("sleepers").workflow(
@@ -342,4 +471,30 @@ describe("beside more delayed jobs than it lists", () => {
       expect.stringContaining("no requests left"),
     ]);
   });
+});
+
+test("a reader cannot search the hidden lines of a retry's error", async () => {
+  const store = ALL.memory();
+  const work = queue("mails").handle(() => Promise.reject(new Error("Query failed\nparams: ada@")), SLOW);
+  const jobs = createJobs({ queues: [work], broker: store.connect, log() {} });
+  await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
+  await jobs.enqueue(work, 0);
+  await jobs.drain({ budget: { maxWaitMs: 0 } });
+  const tokens = { requireToken: true, token: "full", readToken: "reader" };
+  const api = createApp({
+    broker: store.connect(),
+    platform: bunPlatform(),
+    definition: jobs.worker(),
+    ...tokens,
+  });
+  const found = async (token, search) => {
+    const headers = { authorization: `Bearer ${token}` };
+    return (await (await api.request(`/v1/queues/mails/delayed?search=${search}`, { headers })).json()).jobs
+      .length;
+  };
+  expect([
+    await found("full", "ada@"),
+    await found("reader", "query"),
+    await found("reader", "ada@"),
+  ]).toEqual([1, 1, 0]);
 });

@@ -351,7 +351,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary:
       "Returns the jobs that are `ready`, `delayed`, `running` (or `held`), `failed` (or `dead`) or `done`",
     description:
-      "`search` looks in ids, keys and errors, and ignores case. `newest` puts the newest dead letters first. Instead of these two, you can pass `key` for the jobs of exactly that key, and `cursor` for pages. Send an empty `cursor` first, and then the one from each response.",
+      "`search` looks in ids, keys and errors, and ignores case. `error` selects a group of `problems`. `newest` puts the newest dead letters first. Instead of these three, you can pass `key` for the jobs of exactly that key, and `cursor` for pages. Send an empty `cursor` first, and then the one from each response.",
     parameters: PEEK_PARAMETERS,
     responses: { 200: response.JOBS },
     errors: ["too-large", "not-supported"],
@@ -370,7 +370,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "retryNow",
     tag: "Queues",
     summary: "Makes a page of the jobs and steps ready that wait for a retry",
-    description: "While the response has a `cursor`, send that for the next page. Attempts and limits stay.",
+    description:
+      "`key`, `search` and `error` select jobs as in their list. `tag`, `step`, `since` and `until` select runs as in theirs. While the response has a `cursor`, send that with the same filter for the next page. Attempts and limits stay.",
     options: RETRY_OPTIONS,
     responses: { 200: response.CHANGED_RUNS },
     errors: ["not-supported"],

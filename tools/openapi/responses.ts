@@ -572,6 +572,7 @@ export const JOBS = v.object({
   state: STATE,
   jobs: v.array(LISTED_JOB),
   cursor: v.optional(text),
+  isPartial: v.optional(described(v.literal(true), "Set if only the errors of 10,000 jobs were searched")),
 });
 export const JOB_COUNTS = v.object({
   queue: text,

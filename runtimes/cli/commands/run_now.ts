@@ -1,7 +1,8 @@
+import { ID } from "../../../src/job/enqueue/new_jobs.ts";
 import { allPages } from "../../../src/job/list/types.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED_HELP } from "../command.ts";
-import { UsageError } from "../input/flags.ts";
+import { checkFlag, UsageError } from "../input/flags.ts";
 import { changedFrom, ONE_ID } from "../one_job.ts";
 import { printable } from "../output/printable.ts";
 import { shownState } from "../output/states.ts";
@@ -17,14 +18,17 @@ this ends its sleeps and backoffs.`,
   isForWholeQueue: true,
   flags: {
     retrying: { kind: "switch", help: "instead of an ID: all jobs and steps that wait for a retry" },
+    key: { kind: "text", value: "KEY", help: "with --retrying: only those with exactly this key" },
   },
   check({ flags, rest }) {
+    if (flags.key !== undefined && !flags.retrying) throw new UsageError("Use --key with --retrying");
+    if (flags.key !== undefined) checkFlag("key", ID, flags.key);
     if (!flags.retrying && rest.length === 0) throw new UsageError("Missing argument: ID, or --retrying");
     if (!flags.retrying) return ONE_ID.check({ rest });
     if (rest.length > 0) throw new UsageError("Use either --retrying or an ID, not both");
   },
   async run(at, { flags, rest }) {
-    if (flags.retrying) return retryAll(at);
+    if (flags.retrying) return retryAll(at, flags.key);
     const { queue, print } = at;
     const [id = ""] = rest;
     const changed = await queue.runNow(id);
@@ -45,8 +49,8 @@ this ends its sleeps and backoffs.`,
   },
 });
 
-async function retryAll({ queue, io, print }: AtQueue): Promise<number> {
-  const result = await allPages(queue.retryPage);
+async function retryAll({ queue, io, print }: AtQueue, key: string | undefined): Promise<number> {
+  const result = await allPages((cursor) => queue.retryPage(key, cursor));
   const { changed, refused, isIncomplete } = result;
   for (const { id, reason } of refused) io.err(printable(`Left ${id} waiting: ${reason}`));
   if (isIncomplete)

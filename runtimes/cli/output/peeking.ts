@@ -19,6 +19,11 @@ export const PEEK_FLAGS = {
   bodies: { kind: "switch", help: "also show the jobs' bodies" },
 } as const;
 
+const SEARCH_LIMITS: Partial<Record<JobState, string>> = {
+  dead: "",
+  delayed: ". Errors are searched only in the retries among the first 10,000 delayed jobs",
+};
+
 interface PeekFlags {
   readonly limit: number;
   readonly search?: string | undefined;
@@ -48,7 +53,7 @@ export async function peekAt(
   }
   if (jobs.length === 0 && !json) {
     const none = state === "dead" ? "No dead letters" : `No ${shownState(state)} jobs`;
-    const hint = state === "dead" ? "" : ". The errors of runs were not searched: see eddy runs";
+    const hint = SEARCH_LIMITS[state] ?? ". The errors of runs were not searched: see eddy runs";
     io.out(search ? `${none} with this text in their id, key or error${hint}` : none);
   }
   return 0;

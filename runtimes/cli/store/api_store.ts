@@ -149,7 +149,7 @@ function apiQueue(api: Api, name: string): ManagedQueue {
       }
       return all;
     },
-    retryPage: (cursor) => ask<BulkPage>("retry-now", "changed", { cursor }),
+    retryPage: (key, cursor) => ask<BulkPage>("retry-now", "changed", { key, cursor }),
     clear: (states) => field("clear", "cleared", { states }),
     pause: (forMs) => field("pause", "paused", { forMs }),
     resume: () => field("resume", "paused", {}),

@@ -19,15 +19,15 @@ import { newest } from "../../../src/job/shared_ids.ts";
 import { storedId } from "../../../src/names.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { actOnPage } from "../../../src/producer/bulk.ts";
+import { listFound } from "../../../src/producer/find_jobs.ts";
 import { MAX_DEPTH } from "../../../src/producer/job_pages.ts";
-import { peekJobs } from "../../../src/producer/peek.ts";
 import { troubledRuns } from "../../../src/producer/problems.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { clearQueue, pauseQueue } from "../../../src/producer/queue_control.ts";
 import { redriveByIds, redriveOldest } from "../../../src/producer/redrive.ts";
 import { assertTakesMessages, cancelOrRefuse } from "../../../src/producer/refusals.ts";
 import { retryPage } from "../../../src/producer/retry_now.ts";
-import { listedJob, shownJob, shownWithBody } from "../../../src/producer/shown_job.ts";
+import { shownJob, shownWithBody } from "../../../src/producer/shown_job.ts";
 import { SingleJobs } from "../../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../../src/schedules/editor.ts";
 import {
@@ -158,9 +158,9 @@ export function managedQueue(
   return {
     name: queue.name,
     sizes: queue.sizes?.bind(queue),
-    async peek(state, limit, options) {
-      const jobs = await peekJobs(able("peek", queue.peek), state, limit, options);
-      return jobs.map((job) => listedJob(job, options.withBodies === true) as ListEntry);
+    async peek(state, limit, { withBodies = false, search, newestFirst }) {
+      const query = { limit, withBodies, search, newestFirst };
+      return (await listFound(having("peek", queue.peek), state, query)).jobs as ListEntry[];
     },
     async job(id, withBody) {
       const found = await newest((...query) =>
@@ -184,7 +184,7 @@ export function managedQueue(
     },
     redriveOldest: (limit) => redriveOldest(target, limit),
     redrive: (ids) => redriveByIds(target, ids),
-    retryPage: (cursor) => retryPage(target, cursor),
+    retryPage: (key, cursor) => retryPage(target, { key }, cursor),
     clear: (states) => clearQueue(target, states),
     pause: (forMs) => pauseQueue(target, forMs, "--for"),
     resume: () => able("resume", queue.resume)(),

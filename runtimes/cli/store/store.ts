@@ -87,7 +87,7 @@ export interface ManagedQueue {
   send(id: string, name: string, value: unknown, options: SendOptions): Promise<SendResult>;
   redriveOldest(limit: number): Promise<Omit<Redriven, "absent">>;
   redrive(ids: readonly string[]): Promise<Redriven>;
-  retryPage(cursor: string | undefined): Promise<BulkPage>;
+  retryPage(key: string | undefined, cursor: string | undefined): Promise<BulkPage>;
   clear(states: readonly ClearedState[]): Promise<number>;
   pause(forMs: number | undefined): Promise<unknown>;
   resume(): Promise<unknown>;

@@ -15,9 +15,8 @@ import { ID, mustSupport } from "../../job/enqueue/new_jobs.ts";
 import { limitedKeys, limitKey } from "../../job/key_limits.ts";
 import { FOR_MS, pausedKeys, pauseKey, resumeKey } from "../../job/paused_keys/changes.ts";
 import type { Platform } from "../../platform.ts";
-import { peekedBodies } from "../../producer/body_start.ts";
+import { listFound } from "../../producer/find_jobs.ts";
 import { PAGE_CURSOR } from "../../producer/job_pages.ts";
-import { peekJobs } from "../../producer/peek.ts";
 import {
   CLEARED_STATE,
   clearQueue,
@@ -27,11 +26,10 @@ import {
 } from "../../producer/queue_control.ts";
 import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../../producer/redrive.ts";
 import { RETRY_CURSOR, retryPage } from "../../producer/retry_now.ts";
-import { listedJob, listedPage } from "../../producer/shown_job.ts";
-import { firstLines } from "../../root_cause.ts";
-import { searchFor } from "../../util/search.ts";
+import { listedPage } from "../../producer/shown_job.ts";
 import { oneOf, options, whole, wholeText } from "../../util/validate.ts";
 import { MAX_MINUTES } from "../../worker/history/entries.ts";
+import { FILTER } from "../../workflow/list/list.ts";
 import { accessOf, allowedBodies } from "../auth.ts";
 import type { ReportHistory } from "../history/stored.ts";
 import { type QueueRouteOptions, reportQueues } from "../monitoring/queue_reports.ts";
@@ -60,6 +58,7 @@ export const PEEK_PARAMETERS = options({
   bodies: BOOLEAN_PARAMETER,
   bodyStart: BOOLEAN_PARAMETER,
   search: v.optional(v.string(), ""),
+  error: FILTER.error,
   newest: v.optional(oneOf(["true", "false"]), "false"),
   key: v.optional(ID),
   cursor: PAGE_CURSOR,
@@ -74,7 +73,16 @@ export const REDRIVE_OPTIONS = options({
   ),
   limit: v.optional(whole(1)),
 });
-export const RETRY_OPTIONS = options({ cursor: RETRY_CURSOR });
+export const RETRY_OPTIONS = options({
+  key: v.optional(ID),
+  search: v.optional(v.string("a text")),
+  error: FILTER.error,
+  tag: FILTER.tag,
+  step: FILTER.step,
+  since: FILTER.since,
+  until: FILTER.until,
+  cursor: RETRY_CURSOR,
+});
 export const CLEAR_OPTIONS = options({
   states: v.pipe(
     v.array(CLEARED_STATE, 'a list of "ready", "delayed", "failed" and "done"'),
@@ -119,26 +127,20 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   const peekPath = "/queues/:queue/:state{ready|delayed|running|failed|done|held|dead}";
   routes.get(peekPath, async (c) => {
     const state = JOB_STATES[c.req.param("state") as JobState];
-    const { limit, bodies, bodyStart, search, newest, key, cursor } = parametersOf(c, PEEK_PARAMETERS);
+    const { limit, bodies, bodyStart, search, error, newest, key, cursor } = parametersOf(c, PEEK_PARAMETERS);
     const target = await registry.target(c.req.param("queue") ?? "");
     const { queue } = target;
     const withBodies = allowedBodies(c, bodies, bodyStart);
     if ((key ?? cursor) !== undefined) {
-      if (search !== "" || newest === "true")
-        throw new Refusal(400, "invalid-option", "Use key and cursor, or search and newest");
+      if (search !== "" || error !== undefined || newest === "true")
+        throw new Refusal(400, "invalid-option", "Use key and cursor, or search, error and newest");
       const page = await listedPage(target, state, { key, cursor, limit, withBodies });
       return c.json({ queue: queue.name, state, ...page });
     }
-    const peek = supported(queue, "peek", queue.peek);
-    const found = await peekJobs(peek, state, limit, {
-      ...peekedBodies(withBodies),
-      search,
-      newestFirst: newest === "true",
-    });
-    // Otherwise a reader could guess the hidden lines of an error, letter by letter.
-    const isHit = searchFor(accessOf(c) === "read" ? search : "");
-    const jobs = found.filter((job) => isHit({ ...job, error: job.error && firstLines(job.error) }));
-    return c.json({ queue: queue.name, state, jobs: jobs.map((job) => listedJob(job, withBodies)) });
+    supported(queue, "peek", queue.peek);
+    const [newestFirst, isReader] = [newest === "true", accessOf(c) === "read"];
+    const found = await listFound(target, state, { search, error, limit, withBodies, newestFirst, isReader });
+    return c.json({ queue: queue.name, state, ...found });
   });
   refuseOtherMethods(routes, peekPath, READ_METHODS);
 
@@ -159,8 +161,8 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   routes.post("/queues/:queue/retry-now", async (c) => {
     assertNoParameters(c, IN_BODY);
     const target = await registry.target(c.req.param("queue"));
-    const { cursor } = await jsonOptionsOf(c.req.raw, RETRY_OPTIONS);
-    return c.json(await retryPage(target, cursor));
+    const { cursor, ...filter } = await jsonOptionsOf(c.req.raw, RETRY_OPTIONS);
+    return c.json(await retryPage(target, filter, cursor));
   });
 
   routes.post("/queues/:queue/clear", async (c) => {

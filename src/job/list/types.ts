@@ -26,6 +26,19 @@ export interface RunFilter {
   readonly until?: number | undefined;
 }
 
+/** A job must match all fields. */
+export interface JobFilter {
+  /** A part of its id, key or error. */
+  readonly search?: string | undefined;
+  /** Its whole key. */
+  readonly key?: string | undefined;
+  /** The root cause of its error, or that of a group, in which `…` stands for any word with a digit. */
+  readonly error?: string | undefined;
+}
+
+/** Selects retries as a list of jobs or of runs does. Only runs can match the fields of runs. */
+export type RetryFilter = JobFilter & Pick<RunFilter, "tag" | "step" | "since" | "until">;
+
 export interface ListedRun {
   readonly queue: string;
   readonly id: string;

@@ -300,6 +300,8 @@ describe("testJobs", () => {
     await using app = testJobs(jobs, { steps: { charge() {} } });
     await expect(jobs.enqueue(orders, 0)).rejects.toThrow("jobs.for(key)");
     await expect(jobs.for("ada").clear(orders, { state: "ready" })).rejects.toThrow("other customers");
+    await expect(jobs.for("ada").retryNow(orders)).rejects.toThrow("other customers");
+    expect(await jobs.for("ada").retryNow(orders, { key: "ada" })).toEqual({ changed: 0, refused: [] });
     await jobs.for("ada").enqueue(orders, 0);
     expect(await app.run()).toHaveLength(1);
   });

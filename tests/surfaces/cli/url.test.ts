@@ -123,7 +123,11 @@ test.each(["process", "workerd", "broker"] as const)("run-now --retrying: %s", a
   await shows(/^(.+attempts 1.+Status 503\n){2}[^\n]+\n$/, "peek", "flaky", "--state=delayed");
   expect(await ok("run-now", "flaky", "--retrying")).toBe("Ended the backoff of 2 jobs\n");
   await shows(/^(.+attempts 2.+\n){2}[^\n]+\n$/, "peek", "flaky", "--state=delayed");
-  expect(await ok("clear", "flaky", "--state=delayed")).toBe("Deleted 3 jobs\n");
+  for (const key of ["acme", "acme-eu"]) await ok("enqueue", "flaky", "4", `--key=${key}`);
+  await shows(/^(.+Status 503\n){4}$/, "peek", "flaky", "--state=delayed", "--search=status");
+  expect(await ok("run-now", "flaky", "--retrying", "--key=acme")).toBe("Ended the backoff of 1 job\n");
+  await shows(/attempts 2.*key acme,/, "peek", "flaky", "--state=delayed");
+  expect(await ok("clear", "flaky", "--state=delayed")).toBe("Deleted 5 jobs\n");
 });
 
 test.each(["process", "workerd", "broker"] as const)(
