@@ -12,14 +12,7 @@ import {
   summed,
 } from "../../../src/http/dashboard/page/board.ts";
 import { timesShown, valuesLabelled } from "../../../src/http/dashboard/page/chart_axes.ts";
-import {
-  clock,
-  duration,
-  firstLine,
-  isoTime,
-  searchOf,
-  visible,
-} from "../../../src/http/dashboard/page/format.ts";
+import { clock, duration, firstLine, isoTime, visible } from "../../../src/http/dashboard/page/format.ts";
 import { type Description, pathWith, typeText } from "../../../src/http/dashboard/page/openapi.ts";
 
 function queueWith(stats: object, sizes: object = {}): Queue {
@@ -170,11 +163,6 @@ test("a job that is never due has a time all the same", () => {
 test("invisible characters are made visible, but line ends, tabs and joined emojis stay", () => {
   expect(visible("a\0b\u001b[31m\u202ec\u2066\tд\n👩‍💻")).toBe("a␀b␛[31m\\u{202e}c\\u{2066}\tд\n👩‍💻");
   expect(firstLine(`${"x".repeat(300)}\nmore`, 5)).toBe("xxxxx…");
-});
-
-test("the search for a group of errors is its part with a status code, or its longest", () => {
-  const errors = ["Error: HTTP 503 at … from the storage", "No rate for order … of …", ""];
-  expect(errors.map(searchOf)).toEqual(["HTTP 503 at", "No rate for order", ""]);
 });
 
 test("schemas of the API's description are shown like types, also if they contain themselves", () => {

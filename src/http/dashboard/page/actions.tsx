@@ -5,10 +5,19 @@
  */
 import type { JSX } from "preact";
 import type { Capability, ClearedState, JobState } from "../../../broker.ts";
-import { allPages, type BulkPage } from "../../../job/list/types.ts";
+import { allPages, type BulkPage, type JobFilter, type RetryFilter } from "../../../job/list/types.ts";
 import type { Redriven, RefusedRun } from "../../../producer/redrive.ts";
-import { type ApiError, call, type Job, type Queue, type QueueRules, queuePath } from "./api.ts";
+import {
+  type ApiError,
+  call,
+  type Job,
+  type JobListing,
+  type Queue,
+  type QueueRules,
+  queuePath,
+} from "./api.ts";
 import { clock, count, counted, visible } from "./format.ts";
+import { filterText, jobsPath } from "./job_filter.ts";
 import { act, ask, type Question } from "./parts/dialog.tsx";
 import { Icon } from "./parts/icon.tsx";
 import { go, queryOf } from "./route.ts";
@@ -126,27 +135,37 @@ function redriveQuestion({ queue, sizes }: Queue): Question {
   };
 }
 
-export function RetryNow({ queue }: { readonly queue: string }): JSX.Element {
+interface RetryNowProps {
+  readonly queue: string;
+  readonly filter: RetryFilter;
+}
+
+export function RetryNow({ queue, filter }: RetryNowProps): JSX.Element {
   return (
-    <button type="button" class="primary" onClick={() => retryAll(queue)}>
+    <button type="button" class="primary" onClick={() => retryAll(queue, filter)}>
       <Icon name="play" /> Retry now
     </button>
   );
 }
 
-function retryAll(queue: string): void {
+function retryAll(queue: string, filter: RetryFilter): void {
+  const about = filterText(filter);
   ask(() => ({
-    title: `Run all retrying jobs of ${queue} now?`,
+    title: `Run ${about ? "these" : "all"} retrying jobs of ${queue} now?`,
     text: (
       <p>
-        Each job and step that waits for a retry becomes ready, and uses its next attempt. So first make sure
-        that the cause is fixed. Limits still apply. Delayed jobs and sleeping runs keep their times.
+        Each job and step <strong>{about}</strong>
+        {filter.search && " in its id, key or error"} that waits for a retry becomes ready, and uses its next
+        attempt. So first make sure that the cause is fixed. Limits still apply.{" "}
+        {about ? "All other jobs" : "Delayed jobs and sleeping runs"} keep their times.
       </p>
     ),
     verb: "Retry now",
     async run() {
       const path = queuePath(queue, "retry-now");
-      const { changed, refused, isIncomplete } = await allPages((cursor) => post<BulkPage>(path, { cursor }));
+      const { changed, refused, isIncomplete } = await allPages((cursor) =>
+        post<BulkPage>(path, { ...filter, cursor }),
+      );
       const notice = `${counted(changed, "retrying job")} of ${queue} ${verb(changed)} ready now`;
       const rest = isIncomplete ? ". There were too many jobs to check all, so press it again" : "";
       return `${notice}${refusalsText(refused, "job", "must wait")}${rest}`;
@@ -275,20 +294,18 @@ function remove(queue: string, id: string, state: JobState): Promise<{ readonly 
 /** So many found jobs are changed at a time. */
 const MAX_FOUND = 500;
 
-/** Finds all jobs that fit a search, and asks whether to change them. */
+/** Finds all jobs that fit a filter, and asks whether to change them. */
 export async function changeFound(
   { queue, state }: Omit<SomeJobs, "ids">,
-  search: string,
+  filter: JobFilter,
   change: (jobs: SomeJobs) => void,
 ): Promise<void> {
-  const parameters = new URLSearchParams({ search, limit: String(MAX_FOUND) });
-  if (state === "dead") parameters.set("newest", "true");
   try {
-    const path = `${queuePath(queue, state)}?${parameters}`;
-    const { jobs } = await call<{ jobs: readonly { readonly id: string }[] }>("GET", path);
+    const path = jobsPath(queue, state, filter, MAX_FOUND);
+    const { jobs, isPartial } = await call<JobListing>("GET", path);
     if (jobs.length === 0) throw new Error("No job fits the search any more.");
-    const rest = jobs.length === MAX_FOUND ? " (there may be more, for the next time)" : "";
-    change({ queue, state, ids: jobs.map(({ id }) => id), about: `with “${search}”${rest}` });
+    const rest = jobs.length === MAX_FOUND || isPartial ? " (there may be more, for the next time)" : "";
+    change({ queue, state, ids: jobs.map(({ id }) => id), about: filterText(filter) + rest });
   } catch (error) {
     await act(() => Promise.reject(error));
   }

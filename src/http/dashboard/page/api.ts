@@ -6,6 +6,7 @@
 
 import { useEffect, useReducer, useState } from "preact/hooks";
 import type { QueueRules, QueueSizes } from "../../../broker.ts";
+import type { ListedJob } from "../../../producer/shown_job.ts";
 import type { JobDetails } from "../../../producer/single_jobs.ts";
 import { idToSegment } from "../../../util/id_paths.ts";
 import type { QueueCondition } from "../../../worker/diagnosis/diagnose_queues.ts";
@@ -59,6 +60,13 @@ export interface History {
 
 /** One job or run. Callers who may only read get no notes. */
 export type Job = Omit<JobDetails, "body" | "notes"> & Partial<Pick<JobDetails, "notes">>;
+
+/** `GET /v1/queues/{queue}/{state}`. */
+export interface JobListing {
+  readonly jobs: readonly ListedJob[];
+  /** Set if only the errors of the first 10,000 jobs were searched. */
+  readonly isPartial?: true | undefined;
+}
 
 /** `GET /v1/partitions`. Below a partition's path, it has only that name. */
 export interface PartitionNames {

@@ -99,13 +99,6 @@ export function withoutName(error: string): string {
   return error.replace(/^Error: /, "");
 }
 
-/** Returns the part of a group's error that finds its jobs best: that with a status code, or the longest. */
-export function searchOf(error: string): string {
-  const weight = (part: string) => part.length + (/\b[1-5]\d\d\b/.test(part) ? 1_000 : 0);
-  const parts = withoutName(error).split("…");
-  return parts.reduce((best, part) => (weight(part) > weight(best) ? part : best)).trim();
-}
-
 /** Returns limits as a sentence without its end. */
 export function rulesText({ running, rate, perKey }: QueueRules): string {
   const parts: string[] = [];

@@ -10,6 +10,7 @@ import { type Access, AccessContext, useIsReader } from "./access.ts";
 import { get, hasToken, partitionsOf, setLive, setToken, usePolled } from "./api.ts";
 import { useIsAsleep } from "./attention.ts";
 import { addSample, type Board, boardOf, type Sample } from "./board.ts";
+import { jobFilterOf } from "./job_filter.ts";
 import { ApiPage } from "./pages/api.tsx";
 import { DrainsPage } from "./pages/drains.tsx";
 import { FindPage } from "./pages/find.tsx";
@@ -182,7 +183,9 @@ function Page({ board, route: { path, query }, range, isStale }: PageProps) {
       </>
     );
   if (tab === "jobs" && id !== undefined) return <JobPage key={`${name}/${id}`} queue={name} id={id} />;
-  return <QueuePage key={name} board={board} range={range} queue={queue} tab={tab} search={search} />;
+  return (
+    <QueuePage key={name} board={board} range={range} queue={queue} tab={tab} filter={jobFilterOf(query)} />
+  );
 }
 
 /** Goes to a queue, or finds runs and jobs. `/` leads here from everywhere. */

@@ -9,8 +9,10 @@ import type { JobState } from "../../../../broker.ts";
 import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { searchFor } from "../../../../util/search.ts";
 import { useCanChange } from "../access.ts";
-import { call, type Queue, queuePath, usePolled } from "../api.ts";
+import { call, type JobListing, type Queue, queuePath, usePolled } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
+import { jobsPath } from "../job_filter.ts";
+import { KeyLinks } from "../parts/key_links.tsx";
 import { linkTo, queryOf } from "../route.ts";
 import { linkToRuns, RUNS_PER_PAGE, readRuns, runsPath } from "../run_list.ts";
 import { JobLine, STATE_NAMES } from "./job_list.tsx";
@@ -21,10 +23,9 @@ const SHOWN = 5;
 /** So many of each group are counted. */
 const MOST = 50;
 
-interface Found {
+interface Found extends JobListing {
   readonly queue: string;
   readonly state: JobState;
-  readonly jobs: readonly ListedJob[];
   /** Why these jobs could not be searched. */
   readonly error?: string | undefined;
 }
@@ -33,27 +34,24 @@ interface Found {
 async function findIn(
   { queue, sizes }: Queue,
   search: string,
-  bodyStart: string,
+  bodyStart: boolean,
   signal: AbortSignal,
 ): Promise<Found[]> {
   const get = <T,>(path: string) => call<T>("GET", path, undefined, signal);
-  const byId = get<ListedJob>(queuePath(queue, "jobs", search) + queryOf({ bodyStart })).catch(
-    () => undefined,
-  );
+  const byId = get<ListedJob>(
+    queuePath(queue, "jobs", search) + queryOf({ bodyStart: String(bodyStart) }),
+  ).catch(() => undefined);
   const inState = async (state: JobState): Promise<Found> => {
-    const query = queryOf({
-      search,
-      bodyStart,
-      limit: MOST + 1,
-      newest: state === "dead" ? "true" : undefined,
-    });
+    const path = jobsPath(queue, state, { search }, MOST + 1, bodyStart);
     const isEmpty = state !== "done" && sizes?.[state] === 0;
-    const { jobs = [], error }: Partial<Found> = isEmpty
-      ? {}
-      : await get<Found>(queuePath(queue, state) + query).catch(({ message }) => ({ error: message }));
+    const {
+      jobs = [],
+      isPartial,
+      error,
+    }: Partial<Found> = isEmpty ? {} : await get<Found>(path).catch(({ message }) => ({ error: message }));
     const job = await byId;
     const isMissing = job?.state === state && jobs.every(({ id }) => id !== job.id);
-    return { queue, state, error, jobs: isMissing ? [job, ...jobs] : jobs };
+    return { queue, state, isPartial, error, jobs: isMissing ? [job, ...jobs] : jobs };
   };
   return await Promise.all((Object.keys(STATE_NAMES) as JobState[]).map(inState));
 }
@@ -73,16 +71,13 @@ interface FindPageProps {
 export function FindPage({ queues, text }: FindPageProps): JSX.Element {
   const tag = usePolled(runsPath({ tag: text }, MOST + 1), Infinity, readRuns);
   const key = usePolled(runsPath({ key: text }, MOST + 1), Infinity, readRuns);
-  // Failed runs are found as dead letters. These have no error that a broker could search.
-  const retrying = usePolled(runsPath({ state: "retrying" }, RUNS_PER_PAGE), Infinity, readRuns);
+  // Failed and retrying runs are found as jobs. Only the list of runs says why one is blocked.
   const blocked = usePolled(runsPath({ state: "blocked" }, RUNS_PER_PAGE), Infinity, readRuns);
-  const lists = [tag, key, retrying, blocked];
-  const failing = [retrying, blocked]
-    .flatMap(({ data }) => data?.runs ?? [])
-    .filter(({ error }) => searchFor(text)({ error }));
+  const lists = [tag, key, blocked];
+  const failing = (blocked.data?.runs ?? []).filter(({ error }) => searchFor(text)({ error }));
   const runs = { tag: tag.data?.runs ?? [], key: key.data?.runs ?? [] };
   const [all, setAll] = useState<readonly Found[]>();
-  const bodyStart = String(useCanChange());
+  const bodyStart = useCanChange();
   // A new size of a queue starts no new search.
   useEffect(() => {
     const ending = new AbortController();
@@ -108,7 +103,10 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
   const isSearching = all === undefined || lists.some(({ data, error }) => !data && !error);
   const missed = [
     ...lists.flatMap(({ error }) => (error && error.status !== 501 ? `Runs: ${error.message}` : [])),
-    ...([retrying, blocked].some(({ data }) => data?.cursor) ? ["The errors of older runs"] : []),
+    ...(blocked.data?.cursor ? ["The errors of older blocked runs"] : []),
+    ...(all ?? []).flatMap(({ queue, isPartial }) =>
+      isPartial ? `The errors behind the first 10,000 waiting or delayed jobs of ${queue}` : [],
+    ),
     ...(all ?? []).flatMap(({ queue, state, error }) =>
       error ? `${STATE_NAMES[state]} jobs of ${queue}: ${error}` : [],
     ),
@@ -128,7 +126,7 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
       )}
       {failing.length > 0 && (
         <section class="found">
-          <h2>Retrying and blocked runs with this error</h2>
+          <h2>Blocked runs with this error</h2>
           <RunList runs={failing.slice(0, MOST)} />
         </section>
       )}
@@ -150,6 +148,7 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
             <a href={linkTo(["queues", queue])}>{queue}</a>{" "}
             <span class="none">{STATE_NAMES[state].toLowerCase()}</span>
           </h2>
+          <KeyLinks {...{ queue, state, jobs }} filter={{ search: text }} hasMore={jobs.length > MOST} />
           <ul class="jobs">
             {jobs.slice(0, SHOWN).map((job, i) => (
               <li key={`${job.id} ${i}`}>
@@ -157,11 +156,11 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
               </li>
             ))}
           </ul>
-          {jobs.length > SHOWN && (
-            <a class="rest" href={linkTo(["queues", queue, state], text)}>
-              Show {jobs.length > MOST ? `more than ${count(MOST)}` : `all ${count(jobs.length)}`} in {queue}
-            </a>
-          )}
+          <a class="rest" href={linkTo(["queues", queue, state], text)}>
+            Show{" "}
+            {jobs.length > MOST ? `more than ${count(MOST)}` : jobs.length > 1 ? `all ${jobs.length}` : "it"}{" "}
+            in {queue}
+          </a>
         </section>
       ))}
     </>

@@ -86,9 +86,9 @@ function Actions(props: Job & { onCancel(): void }) {
       </div>
     );
   return (
-    <div class="actions">
+    <div class="actions columns">
       {!cannotCancel && (
-        <button type="button" onClick={() => cancel(queue, id, state, onCancel)}>
+        <button type="button" class="deletes" onClick={() => cancel(queue, id, state, onCancel)}>
           <Icon name="cross" /> {state === "held" ? "Stop" : "Delete"}
         </button>
       )}

@@ -8,12 +8,13 @@ import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
 import { groupByError } from "../../../../job/error_groups.ts";
+import type { JobFilter } from "../../../../job/list/types.ts";
 import { statusOf } from "../../../../job/status.ts";
 import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { causeIn } from "../../../../root_cause.ts";
 import { useCanChange, useLacks } from "../access.ts";
 import { redrive, removeSome } from "../actions.tsx";
-import { ownQuery, queuePath, usePolled } from "../api.ts";
+import { type JobListing, ownQuery, queuePath, usePolled } from "../api.ts";
 import {
   attemptsText,
   clock,
@@ -22,11 +23,12 @@ import {
   firstLine,
   fromNow,
   isoTime,
-  searchOf,
   visible,
   withoutName,
 } from "../format.ts";
+import { filterText, jobsPath } from "../job_filter.ts";
 import { Icon } from "../parts/icon.tsx";
+import { KeyLinks } from "../parts/key_links.tsx";
 import { SearchField } from "../parts/search_field.tsx";
 import { waitText } from "../parts/waits.tsx";
 import { linkTo, replaceSearch } from "../route.ts";
@@ -46,7 +48,7 @@ const STEPS = [50, 200, 1_000] as const;
 interface JobListProps {
   readonly queue: string;
   readonly state: JobState;
-  readonly search: string;
+  readonly filter: JobFilter;
   /** How many jobs are in this state, if that is known. */
   readonly total: number | undefined;
   /** Receives the jobs that are shown, so that the page offers only the actions that fit them. */
@@ -58,14 +60,16 @@ export function canRedrive({ run }: ListedJob): boolean {
   return run?.reason === undefined;
 }
 
-export function JobList({ queue, state, search, total, onJobs }: JobListProps): JSX.Element {
+export function JobList({ queue, state, filter, total, onJobs }: JobListProps): JSX.Element {
   const [step, setStep] = useState(0);
   const limit = STEPS[step] ?? 1_000;
-  const parameters = new URLSearchParams({ limit: String(limit), bodyStart: String(useCanChange()) });
-  if (search !== "") parameters.set("search", search);
-  if (state === "dead") parameters.set("newest", "true");
-  const { data, error } = usePolled<{ jobs: readonly ListedJob[] }>(
-    `${queuePath(queue, state)}?${parameters}`,
+  const { search = "", key } = filter;
+  const isAll = Object.keys(filter).length === 0;
+  const hasErrors = state === "dead" || state === "delayed";
+  const { data, error } = usePolled<JobListing>(
+    jobsPath(queue, state, filter, limit, useCanChange()),
+    // A search of errors may read thousands of jobs.
+    hasErrors && !isAll && key === undefined ? FAILURES_POLL_MS : undefined,
   );
   const jobs = data?.jobs;
   useEffect(() => onJobs(jobs ?? []), [jobs]);
@@ -73,21 +77,38 @@ export function JobList({ queue, state, search, total, onJobs }: JobListProps): 
     <section>
       <SearchField
         label="Search jobs"
-        placeholder={state === "dead" ? "Search ids, keys and errors" : "Search ids and keys"}
+        placeholder={hasErrors ? "Search ids, keys and errors" : "Search ids and keys"}
         value={search}
         onChange={(text) => replaceSearch(["queues", queue, state], text)}
       />
-      {state === "dead" && search === "" && <Causes queue={queue} total={total} />}
+      {!isAll && search === "" && (
+        <p class="intro">
+          Only jobs {filterText(filter)}. <a href={linkTo(["queues", queue, state])}>Show all</a>
+        </p>
+      )}
+      {data?.isPartial && (
+        <p class="intro">
+          Only the errors of the first 10,000 jobs were searched. An id or a key finds the others too.
+        </p>
+      )}
+      {!isAll && key === undefined && jobs !== undefined && (
+        <KeyLinks
+          key={filterText(filter)}
+          {...{ queue, state, filter, jobs }}
+          hasMore={jobs.length === limit}
+        />
+      )}
+      {state === "dead" && isAll && <Causes queue={queue} total={total} />}
       {error !== undefined && (
         <p class="error" role="alert">
           {error.message}
         </p>
       )}
-      {jobs?.length === 0 && <p class="empty">{search === "" ? EMPTY[state] : "No job fits the search."}</p>}
+      {jobs?.length === 0 && <p class="empty">{isAll ? EMPTY[state] : "No job fits the search."}</p>}
       {jobs !== undefined && jobs.length > 0 && <JobTable queue={queue} state={state} jobs={jobs} />}
       {jobs !== undefined && jobs.length === limit && step < STEPS.length - 1 && (
         <button type="button" class="quiet" onClick={() => setStep(step + 1)}>
-          Show more{search === "" && total !== undefined && ` of ${count(total)}`}
+          Show more{isAll && total !== undefined && ` of ${count(total)}`}
         </button>
       )}
     </section>
@@ -113,7 +134,7 @@ interface CausesProps {
   readonly total: number | undefined;
 }
 
-/** Offers a search for each of the most frequent errors, counted over more jobs than the list shows. */
+/** Offers the jobs of each of the most frequent errors, counted over more jobs than the list shows. */
 function Causes({ queue, total = 0 }: CausesProps) {
   const [isWhole, setWhole] = useState(false);
   const { data } = usePolled<{ jobs: readonly ListedJob[] }>(
@@ -121,16 +142,16 @@ function Causes({ queue, total = 0 }: CausesProps) {
     FAILURES_POLL_MS,
   );
   const jobs = data?.jobs ?? [];
-  const errors = jobs.map(({ error = "" }) => ({ error: withoutName(causeIn(error)).slice(0, 120) }));
-  const sorted = groupByError(errors).filter(({ error }) => searchOf(error) !== "");
+  const errors = jobs.map(({ error = "" }) => ({ error: causeIn(error) }));
+  const sorted = groupByError(errors).filter(({ error }) => error !== "");
   if (sorted.length < 2) return null;
   return (
     <>
       <ul class="causes" aria-label="Most frequent errors">
         {sorted.slice(0, isWhole ? undefined : MAX_CAUSES).map(({ error, members }) => (
           <li key={error}>
-            <a href={linkTo(["queues", queue, "dead"], searchOf(error))}>
-              <strong>{members.length}</strong> {visible(error)}
+            <a href={linkTo(["queues", queue, "dead"], { error })}>
+              <strong>{members.length}</strong> {firstLine(withoutName(error), 120)}
             </a>
           </li>
         ))}
@@ -212,9 +233,10 @@ function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
             />
             {ids.length === 0 ? `Choose all ${jobs.length}` : `${ids.length} chosen`}
           </label>
-          {redriven.length > 0 && (
+          {ids.length > 0 && (
             <button
               type="button"
+              disabled={redriven.length === 0}
               class="primary"
               onClick={() => redrive(queue, redriven).then(() => setChosen(new Set()))}
             >

@@ -7,6 +7,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
+import type { JobFilter } from "../../../../job/list/types.ts";
 import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { useCanChange, useLacks } from "../access.ts";
 import {
@@ -42,10 +43,10 @@ interface QueuePageProps {
   readonly queue: BoardQueue;
   readonly range: RangeProps;
   readonly tab: string;
-  readonly search: string;
+  readonly filter: JobFilter;
 }
 
-export function QueuePage({ board, queue, range, tab, search }: QueuePageProps): JSX.Element {
+export function QueuePage({ board, queue, range, tab, filter }: QueuePageProps): JSX.Element {
   const { queue: name, sizes } = queue;
   const state = STATES.find(([one]) => one === tab)?.[0];
   const [jobs, setJobs] = useState<readonly ListedJob[]>([]);
@@ -81,7 +82,7 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
         {state === undefined ? (
           <QueueActions queue={queue} />
         ) : (
-          <JobActions {...{ queue, state, search, jobs }} />
+          <JobActions {...{ queue, state, filter, jobs }} />
         )}
       </header>
       <nav class="tabs" aria-label="Jobs by state">
@@ -101,7 +102,7 @@ export function QueuePage({ board, queue, range, tab, search }: QueuePageProps):
           key={state}
           queue={name}
           state={state}
-          search={search}
+          filter={filter}
           total={state === "done" ? undefined : sizes?.[state]}
           onJobs={setJobs}
         />
@@ -146,41 +147,43 @@ function QueueActions({ queue }: { readonly queue: BoardQueue }) {
 interface JobActionsProps {
   readonly queue: BoardQueue;
   readonly state: JobState;
-  readonly search: string;
+  readonly filter: JobFilter;
   /** The jobs that the list shows. */
   readonly jobs: readonly ListedJob[];
 }
 
-/** With a search, people mean the jobs that they see. So only those are changed. */
-function JobActions({ queue, state, search, jobs }: JobActionsProps) {
+/**
+ * With a filter, people mean the jobs that they see. So only those are changed. Each button has a fixed
+ * column, so that the one that deletes never moves under a pointer.
+ */
+function JobActions({ queue, state, filter, jobs }: JobActionsProps) {
   const canFind = !useLacks().includes("sizes");
   if (!useCanChange() || state === "held" || jobs[0]?.state !== state) return null;
   const { queue: name } = queue;
-  const found = search === "" ? "" : " found";
+  const isAll = Object.keys(filter).length === 0;
+  const found = isAll ? "" : " found";
   const remove = () =>
-    search === "" || state === "done"
-      ? clear(queue, state)
-      : changeFound({ queue: name, state }, search, removeSome);
+    isAll || state === "done" ? clear(queue, state) : changeFound({ queue: name, state }, filter, removeSome);
   const redrive = () =>
-    search === "" ? redriveAll(queue) : changeFound({ queue: name, state: "dead" }, search, redriveSome);
+    isAll ? redriveAll(queue) : changeFound({ queue: name, state: "dead" }, filter, redriveSome);
   return (
-    <div class="actions">
-      {!jobs.every(canRedrive) && state === "dead" && (
-        <a href={linkToRuns({ queue: name, state: "failed" })}>
-          Some runs cannot be resumed. See them in Runs
-        </a>
-      )}
-      {(search === "" || (canFind && state !== "done" && !jobs.some((job) => job.cannotCancel))) && (
-        <button type="button" onClick={remove}>
+    <div class="actions columns">
+      {(isAll || (canFind && state !== "done" && !jobs.some((job) => job.cannotCancel))) && (
+        <button type="button" class="deletes" onClick={remove}>
           <Icon name="remove" /> Delete all{found}
         </button>
       )}
-      {state === "delayed" && search === "" && canFind && <RetryNow queue={name} />}
-      {jobs.every(canRedrive) && state === "dead" && (
-        <button type="button" class="primary" onClick={redrive}>
-          <Icon name="again" /> Redrive all{found}
-        </button>
-      )}
+      {state === "delayed" && canFind && <RetryNow queue={name} filter={filter} />}
+      {state === "dead" &&
+        (jobs.every(canRedrive) ? (
+          <button type="button" class="primary" onClick={redrive}>
+            <Icon name="again" /> Redrive all{found}
+          </button>
+        ) : (
+          <a href={linkToRuns({ queue: name, state: "failed" })}>
+            Some runs cannot be resumed. See them in Runs
+          </a>
+        ))}
     </div>
   );
 }

@@ -149,7 +149,12 @@ export function RunList({ runs }: { readonly runs: readonly ListedRun[] }): JSX.
             {notUndone && <p>Not undone: {firstLine(describeNotUndone(notUndone))}</p>}
           </div>
           <p>
-            {key !== undefined && <span>key {visible(key)}</span>} <Tags tags={tags} />
+            {key !== undefined && (
+              <span class="tags">
+                <a href={linkToRuns({ queue, state, key })}>key {visible(key)}</a>
+              </span>
+            )}{" "}
+            <Tags tags={tags} />
           </p>
           <time dateTime={isoTime(enqueuedAt)} title={clock(enqueuedAt)}>
             {fromNow(enqueuedAt)}

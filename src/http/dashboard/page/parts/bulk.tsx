@@ -35,7 +35,10 @@ interface BulkActionsProps {
 export function BulkActions({ filter, runs }: BulkActionsProps): JSX.Element {
   // The dialog keeps the filter that it was opened with.
   const [asked, setAsked] = useState<{ readonly action: Action; readonly filter: RunFilter }>();
-  const { state, queue } = filter;
+  const { state, queue, notUndone: _, ...ofRetries } = filter;
+  const retrying =
+    runs?.filter((run) => run.state === "retrying") ?? (state === "retrying" ? [{ queue }] : []);
+  const [retried, ...others] = new Set(retrying.map((run) => run.queue));
   const actions = (Object.keys(ACTIONS) as Action[]).filter(
     (one) =>
       runs?.some((run) => ACTS_ON[one].includes(run.state) && !refuses(one, run)) ??
@@ -48,7 +51,7 @@ export function BulkActions({ filter, runs }: BulkActionsProps): JSX.Element {
           <Icon name={ACTIONS[action][1]} /> {ACTIONS[action][0]} all
         </button>
       ))}
-      {state === "retrying" && queue !== undefined && actions.length > 0 && <RetryNow queue={queue} />}
+      {retried !== undefined && others.length === 0 && <RetryNow queue={retried} filter={ofRetries} />}
       {asked && <Bulk {...asked} close={() => setAsked(undefined)} />}
     </div>
   );

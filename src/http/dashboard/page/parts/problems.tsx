@@ -10,7 +10,7 @@ import { ADD_CRON, NO_DRAIN_YET } from "../../../../worker/drain/report_words.ts
 import type { QueueProblems } from "../../../routes/problems.ts";
 import { type ApiError, call, queuePath, usePolled } from "../api.ts";
 import { type Board, type BoardQueue, concernsOf, total } from "../board.ts";
-import { capital, clock, count, counted, firstLine, fromNow, searchOf, withoutName } from "../format.ts";
+import { capital, clock, count, counted, firstLine, fromNow, withoutName } from "../format.ts";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
 import { Diagnoses, LastDrainLine } from "./diagnosis.tsx";
@@ -182,8 +182,7 @@ type QueueProblem = Problem & { readonly queue: string };
 function linkOf({ queue, kind, isOfRuns, step, error }: QueueProblem): string {
   if (kind === "notUndone") return linkToRuns({ queue, notUndone: true });
   if (isOfRuns) return linkToRuns({ queue, state: kind, step, error });
-  if (kind === "retrying") return linkTo(["queues", queue, "delayed"]);
-  return linkTo(["queues", queue, "dead"], searchOf(error));
+  return linkTo(["queues", queue, kind === "retrying" ? "delayed" : "dead"], { error });
 }
 
 function Group(problem: QueueProblem): JSX.Element {
