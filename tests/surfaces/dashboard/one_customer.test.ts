@@ -181,3 +181,18 @@ test.each([360, 1280])(
   },
   300_000,
 );
+
+test("both searches say if they have read only a part of the errors", async () => {
+  await using app = await outage("Redis", () => "Status 503");
+  await app.fail(app.mails, 1);
+  for (let n = 0; n < 10; n++)
+    await app.jobs.enqueueMany(app.mails, Array(1_000).fill({ body: {}, delay: "1 day" }));
+  const { page, faults } = await app.open(1280);
+  await search(page, "status 503");
+  await sees(page, "Found 2 jobs");
+  await sees(page, "Not searched: The errors behind the first 10,000 waiting or delayed jobs of mails");
+  await click(page, "Show all 2 in mails");
+  await sees(page, "Only the errors of the first 10,000 jobs were searched");
+  await retryNow(page, "with “status 503”", 2);
+  expect([(await app.attempts(app.mails)).sort(), faults]).toEqual([["acme", "acme-eu"], []]);
+}, 300_000);
