@@ -100,8 +100,8 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await retryNow(page, "with the key “acme”", COUNT);
     expect(await app.attempts(app.mails)).toEqual(Array(COUNT).fill("acme"));
 
-    await search(page, "returned 503");
-    await click(page, "Show more than 50 in mails");
+    await page.type("main input[type=search]", "returned 503");
+    await sees(page, "Only key acme-eu");
     await retryNow(page, "with “returned 503” in its id, key or error", (2 * COUNT).toLocaleString("en"));
     expect(faults).toEqual([]);
   }, 300_000);
