@@ -89,11 +89,8 @@ async function retryFrom(
     .map(({ job }) => job);
   const rules = left.some(({ key }) => key !== undefined) ? await keyRulesOf(queue) : () => ({});
   const listEnd = isPartial || read.length === limit ? read.slice(-LIST_END) : [];
-  const matching = new Set(all.map(({ job }) => job));
-  // A repeat sees further retries only if these make room for them. Other retries may hide some too.
-  const atEnd = new Set(
-    listEnd.filter((job) => (matching.has(job) ? left.includes(job) : waitsForRetry(job))),
-  );
+  // A repeat sees further retries only if these make room for them.
+  const atEnd = new Set(listEnd.filter((job) => left.includes(job)));
 
   const endsAt = platform.wallNow() + forMs;
   const refused: BulkRefusal[] = [];
