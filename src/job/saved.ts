@@ -11,7 +11,7 @@
 
 import type { Delivery, FollowUp, NewJob, PeekedJob, RawBody } from "../broker.ts";
 import type { JobFailure } from "../errors.ts";
-import type { JobTraits } from "../loop/records.ts";
+import type { JobTraits } from "../loop/held_work.ts";
 import type { JournalEntry, SavedRun } from "./saved_run.ts";
 import type { ChildFailure, SavedChild, SavedWait, SentFollowUps, Suspension } from "./saved_waits.ts";
 

@@ -10,12 +10,12 @@
 
 import { limitsRunning } from "../port/rules.ts";
 import type { BudgetEnd } from "./budget/planning.ts";
+import type { Claim, HandlerCall, HeldJob, Lease, Request } from "./held_work.ts";
 import { canEndIsolation, isOnlyHeldJob, owesTimeSlice, timeSlicesEndAt } from "./last_chances.ts";
 import { ABORT_SHARE, claimWaitMs, LATE_RENEWAL_SHARE } from "./lease_times.ts";
 import type { LoopOptions } from "./options.ts";
 import { MAX_WAIT_FOR_SLOT_MS } from "./prefetch.ts";
 import type { QueueState } from "./queue_state.ts";
-import type { Claim, HandlerCall, HeldJob, Lease, Request } from "./records.ts";
 import { hasSendable, sendableVerdicts } from "./requests.ts";
 import { AT_ONCE, NEVER } from "./times.ts";
 

@@ -16,8 +16,8 @@
  * @module
  */
 
+import type { HeldJob } from "./held_work.ts";
 import type { QueueState } from "./queue_state.ts";
-import type { HeldJob } from "./records.ts";
 import { AT_ONCE } from "./times.ts";
 import type { WorkerState } from "./worker_state.ts";
 

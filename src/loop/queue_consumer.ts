@@ -21,10 +21,6 @@ import { asError, brokerBackoffMs } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { type Action, decide, type PlannedClaim } from "./decide.ts";
 import { type EmitEvent, type LoopEvent, verdictName } from "./events.ts";
-import { giveTimeSlice, requestIsolation } from "./last_chances.ts";
-import { RELEASE_SHARE } from "./lease_times.ts";
-import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
-import type { QueueState } from "./queue_state.ts";
 import {
   type Claim,
   type HandlerCall,
@@ -34,7 +30,11 @@ import {
   type OutgoingVerdict,
   type Request,
   type SavingJob,
-} from "./records.ts";
+} from "./held_work.ts";
+import { giveTimeSlice, requestIsolation } from "./last_chances.ts";
+import { RELEASE_SHARE } from "./lease_times.ts";
+import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
+import type { QueueState } from "./queue_state.ts";
 import {
   addRequest,
   beginClaim,

@@ -21,14 +21,6 @@ import type { BudgetEnd } from "./budget/planning.ts";
 import type { Interruption, RequestKind } from "./budget/questions.ts";
 import type { ClaimSize } from "./claim_size.ts";
 import {
-  CANCEL_POLL_GAP_MS,
-  leaseDeadline,
-  leaseMarginMs,
-  renewalDueAt,
-  renewalRetryAt,
-} from "./lease_times.ts";
-import type { LoopOptions, QueueStateOptions } from "./options.ts";
-import {
   type Claim,
   type HandlerCall,
   type HeldJob,
@@ -39,7 +31,15 @@ import {
   type Request,
   type SavingJob,
   verdictSize,
-} from "./records.ts";
+} from "./held_work.ts";
+import {
+  CANCEL_POLL_GAP_MS,
+  leaseDeadline,
+  leaseMarginMs,
+  renewalDueAt,
+  renewalRetryAt,
+} from "./lease_times.ts";
+import type { LoopOptions, QueueStateOptions } from "./options.ts";
 import { AT_ONCE, NEVER } from "./times.ts";
 import type { WorkerState } from "./worker_state.ts";
 

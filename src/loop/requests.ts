@@ -4,10 +4,10 @@
  * @module
  */
 
+import type { Claim, HeldJob, Request, SavingJob } from "./held_work.ts";
+import { type Lease, type OutgoingSave, type OutgoingVerdict, verdictSize } from "./held_work.ts";
 import { CANCEL_POLL_GAP_MS, isWorthRenewing } from "./lease_times.ts";
 import type { QueueState } from "./queue_state.ts";
-import type { Claim, HeldJob, Request, SavingJob } from "./records.ts";
-import { type Lease, type OutgoingSave, type OutgoingVerdict, verdictSize } from "./records.ts";
 import { AT_ONCE, NEVER } from "./times.ts";
 
 /** The most verdicts that one request carries. */

@@ -6,8 +6,8 @@
 
 import type { ClaimReply, Delivery, ExchangeReply, Verdict } from "../broker.ts";
 import type { JobTimeoutError } from "../errors.ts";
+import type { JobTraits } from "./held_work.ts";
 import type { Upkeep } from "./queue_state.ts";
-import type { JobTraits } from "./records.ts";
 import type { CallView, JobView, RequestView } from "./views.ts";
 
 /**

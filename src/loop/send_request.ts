@@ -5,7 +5,7 @@
  */
 import type { BrokerQueue, ClaimRequest, ExchangeReply, ExchangeRequest, Settlement } from "../broker.ts";
 import { BrokerError } from "../errors.ts";
-import type { Claim, OutgoingSave, Request } from "./records.ts";
+import type { Claim, OutgoingSave, Request } from "./held_work.ts";
 
 export type RequestParts = Pick<Request, "verdicts" | "saves" | "renew" | "claim" | "abandon">;
 

@@ -13,7 +13,6 @@ import type { RequestBudget } from "./budget/request_budget.ts";
 import type { TimeBudget } from "./budget/time_budget.ts";
 import type { WaitPolicy } from "./budget/waiting.ts";
 import type { ClaimSize } from "./claim_size.ts";
-import type { QueueState } from "./queue_state.ts";
 import {
   type Claim,
   HandlerCall,
@@ -21,7 +20,8 @@ import {
   type Lease,
   type OutgoingVerdict,
   type Request,
-} from "./records.ts";
+} from "./held_work.ts";
+import type { QueueState } from "./queue_state.ts";
 import type { WorkerState } from "./worker_state.ts";
 
 type Scalar = number | string | boolean | undefined;
@@ -31,7 +31,7 @@ type View<T, Named extends keyof T = never> = {
   readonly [Name in keyof T as T[Name] extends Scalar ? Name : Extract<Name, Named>]: T[Name];
 };
 
-// --- records ---
+// --- held work ---
 
 export interface JobView extends Readonly<HeldJob> {
   readonly lease: Readonly<Lease>;

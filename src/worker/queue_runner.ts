@@ -15,7 +15,7 @@ import { namedError } from "../define/on_error.ts";
 import { isSchedule, type ScheduleKeeper } from "../define/schedule.ts";
 import { readMembership } from "../job/groups/headers.ts";
 import { attemptOf, isNearLastAttempt, overrunOf, runsAlone } from "../job/saved.ts";
-import { type JobTraits, ORDINARY_JOB } from "../loop/records.ts";
+import { type JobTraits, ORDINARY_JOB } from "../loop/held_work.ts";
 import type { Runner } from "../loop/runner.ts";
 import { sendRequest } from "../loop/send_request.ts";
 import type { JobView, RequestView } from "../loop/views.ts";

@@ -33,7 +33,7 @@ import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../../define/enqueu
 import { hasPlainHandler, isWorkflow } from "../../define/handler_kinds.ts";
 import { InvalidBodyError, InvalidOptionError, notSupported, TooLargeError } from "../../errors.ts";
 import type { LogSink } from "../../log.ts";
-import { jobSize } from "../../loop/records.ts";
+import { jobSize } from "../../loop/held_work.ts";
 import { storedId } from "../../names.ts";
 import type { Platform } from "../../platform.ts";
 import { ignoreRejection, isPromise } from "../../util/async.ts";

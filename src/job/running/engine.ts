@@ -7,7 +7,7 @@
 
 import type { Delivery, Verdict } from "../../broker.ts";
 import type { Run, Step } from "../../define/run.ts";
-import type { PendingSave } from "../../loop/records.ts";
+import type { PendingSave } from "../../loop/held_work.ts";
 import type { JobHeaders } from "../enqueue/headers.ts";
 import type { Overrun } from "../saved.ts";
 import type { UnsavedText } from "../streams/live.ts";

@@ -13,8 +13,8 @@
  * @module
  */
 import type { EarlierJobStats } from "../claim_size.ts";
+import type { HandlerCall } from "../held_work.ts";
 import type { QueueState } from "../queue_state.ts";
-import type { HandlerCall } from "../records.ts";
 import { CallCosts } from "./call_costs.ts";
 import { fromMemo, type Memo, queueOrderIn, toMemo, withQueueOrder } from "./memo.ts";
 import { hasOutlier, joinPeaks, NO_PEAK, type Peak } from "./peak.ts";

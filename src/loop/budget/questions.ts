@@ -4,7 +4,7 @@
  * @module
  */
 import type { Delivery } from "../../broker.ts";
-import type { HandlerCall, HeldJob } from "../records.ts";
+import type { HandlerCall, HeldJob } from "../held_work.ts";
 import type { BudgetEnd, DrainKind, Resource } from "./planning.ts";
 
 /**

@@ -5,8 +5,8 @@
  * @module
  */
 
+import type { HandlerCall, HeldJob } from "../held_work.ts";
 import type { QueueState } from "../queue_state.ts";
-import type { HandlerCall, HeldJob } from "../records.ts";
 import { NEVER } from "../times.ts";
 import type { JobCosts } from "./job_costs.ts";
 import type { DrainLimits, Resource } from "./planning.ts";

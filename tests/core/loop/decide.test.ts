@@ -9,15 +9,15 @@ import type { WorkerQueue } from "../../../src/define/worker.ts";
 import type { Budget } from "../../../src/loop/budget/questions.ts";
 import { ClaimSize } from "../../../src/loop/claim_size.ts";
 import { type Action, decide } from "../../../src/loop/decide.ts";
-import type { QueueStateOptions } from "../../../src/loop/options.ts";
-import { QueueState } from "../../../src/loop/queue_state.ts";
 import {
   type Claim,
   HandlerCall,
   type HeldJob,
   ORDINARY_JOB,
   type Request,
-} from "../../../src/loop/records.ts";
+} from "../../../src/loop/held_work.ts";
+import type { QueueStateOptions } from "../../../src/loop/options.ts";
+import { QueueState } from "../../../src/loop/queue_state.ts";
 import {
   addRequest,
   beginClaim,

@@ -3,9 +3,10 @@
  *
  * @module
  */
+
+import type { HandlerCall } from "../../held_work.ts";
 import { movingAverage } from "../../prefetch.ts";
 import type { QueueState } from "../../queue_state.ts";
-import type { HandlerCall } from "../../records.ts";
 import { AT_ONCE } from "../../times.ts";
 
 /** The weight of the newest request in the averages. It is low, because a job may mix quick and slow ones. */

@@ -1,5 +1,5 @@
 /**
- * The records in the loop's state: leases, held jobs, calls of handlers, and requests in flight. All times
+ * The work that the loop holds: leases, their jobs, calls of handlers, and requests in flight. All times
  * are milliseconds on the platform's clock.
  *
  * @module
