@@ -94,7 +94,7 @@ export function decide<Call extends HandlerCall>(
   if (queue.worker.isolatedQueues.length > 0 && canEndIsolation(queue)) return { kind: "endIsolation" };
   if (queue.worker.isolatedQueues.length > 0 && owesTimeSlice(queue)) return { kind: "giveTimeSlice" };
   // A drain ends when claims find its queues empty, and it neither holds a job nor waits for one.
-  if (queue.foundEmpty && queue.takesJobs && queue.holdsNoLease && !queue.worker.hasWork)
+  if (queue.lastClaim === "drained" && queue.takesJobs && queue.holdsNoLease && !queue.worker.hasWork)
     return { kind: "stopTaking", why: queue.upkeep?.isCutShort ? "requests" : "empty" };
 
   const claimAt = nextClaimAt(queue, now, pollAt);
@@ -282,7 +282,7 @@ function nextClaimAt(queue: QueueState, now: number, pollAt: number): number {
   const comesLater = queue.deferredClaimAt !== NEVER && !queue.wasEmpty;
   if (queue.can.exchange && !comesLater && verdictsDueAt(queue) <= now) return AT_ONCE;
   // A drain claims again when all is done, until the queue is empty.
-  if (worker.isDrain && queue.holdsNoLease && !queue.foundEmpty) return AT_ONCE;
+  if (worker.isDrain && queue.holdsNoLease && queue.lastClaim !== "drained") return AT_ONCE;
   // The late claim has to see what those verdicts change.
   const lateAt = queue.deferredClaimAt !== NEVER && queue.hasVerdictsInFlight ? NEVER : queue.deferredClaimAt;
   return Math.min(pollAt, queue.retryAt, lateAt);
@@ -343,7 +343,7 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   if (max === "renewLimits") return { kind: max };
   // Other jobs in hand may take less than planned, which leaves room for this claim.
   if (typeof max === "string") {
-    const why = queue.foundEmpty && !budget?.awaitsDueJob(queue) ? "empty" : max;
+    const why = queue.lastClaim === "drained" && !budget?.awaitsDueJob(queue) ? "empty" : max;
     return worker.holdsNoLease ? { kind: "stopTaking", why } : undefined;
   }
   if (max === 0) return undefined;

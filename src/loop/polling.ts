@@ -71,9 +71,9 @@ export function mayHaveKeyRate(queue: RateLimitState): boolean {
 
 /** True if a distant due time may come from a lease or a delayed job, and not from the rate limit. */
 export function needsBacklogCheck(queue: QueueState): boolean {
-  const { foundEmpty, takesJobs, holdsNoLease, hasBacklog, dueInMs } = queue;
+  const { lastClaim, takesJobs, holdsNoLease, hasBacklog, dueInMs } = queue;
   return (
-    foundEmpty &&
+    lastClaim === "drained" &&
     takesJobs &&
     holdsNoLease &&
     hasBacklog === undefined &&

@@ -393,7 +393,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     if (!isUnclear && !isCutShort) state.claimSize.noteClaim(max, got, slots);
     state.dueInMs = Math.min(nextDueMs ?? NEVER, againInMs);
     state.nextJobDueAt = now + state.dueInMs;
-    state.wasEmpty = got === 0;
+    state.lastClaim = got === 0 ? "empty" : "mayHaveMore";
     if (got > 0) state.hasBacklog = undefined;
     if (got > 0) state.worker.resumeEmptyQueues();
     if (got > 0 && state.worker.isDrain) state.hadKeys ||= deliveries.some(({ key }) => key !== undefined);
@@ -413,7 +413,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     const { budget } = state.worker;
     state.emptyPolls += 1;
     if (budget !== undefined) {
-      state.foundEmpty = got === 0;
+      if (got === 0) state.lastClaim = "drained";
       const dueAt = nextDueMs === 0 ? NEVER : state.nextJobDueAt + DUE_MARGIN_MS;
       const isNeedless = state.isWatched && nextDueMs !== 0;
       state.pollAt = Math.min(dueAt, isNeedless ? NEVER : budget.nextPollAt(state, state.emptyPolls, now));

@@ -137,10 +137,13 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   starvedMs = 0;
 
   // --- the end of a drain ---
-  /** True if the drain's last claim found the queue empty. */
-  foundEmpty = false;
-  /** The same, but it stays true while a poll is in flight. */
-  wasEmpty = false;
+  /**
+   * What the last claim says about the queue.
+   * - `mayHaveMore`: it brought jobs, or there is a reason to claim again. A queue also begins so.
+   * - `empty`: it brought nothing.
+   * - `drained`: it brought nothing, and no other claim is due or in flight. Only drains use this, to end.
+   */
+  lastClaim: "mayHaveMore" | "empty" | "drained" = "mayHaveMore";
   /** When the next job is due, as far as the last claim could tell. */
   nextJobDueAt = NEVER;
   /** Milliseconds from the last claim until the next job is due. */
@@ -262,14 +265,18 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** Has the next claim sent as soon as there is room for jobs. */
   pollNow(): void {
     this.pollAt = AT_ONCE;
-    this.foundEmpty = false;
-    this.wasEmpty = false;
+    this.lastClaim = "mayHaveMore";
   }
 
   /** Like `pollNow`, for work that the broker has reported. The gaps between polls become short again. */
   wake(): void {
     this.pollNow();
     this.emptyPolls = 0;
+  }
+
+  /** True if the last claim brought nothing. It stays true while the next poll is in flight. */
+  get wasEmpty(): boolean {
+    return this.lastClaim !== "mayHaveMore";
   }
 
   /** True if the last claim found the queue empty, and nothing is left to do before its next poll. */

@@ -33,7 +33,7 @@ export class RateChecks {
 
   /** True if the drain may be waiting for the rate of a single key, and has not asked yet. */
   readonly #needsKeyRates = (queue: QueueState): boolean =>
-    queue.foundEmpty &&
+    queue.lastClaim === "drained" &&
     queue.takesJobs &&
     queue.holdsNoLease &&
     mayHaveKeyRate(queue) &&

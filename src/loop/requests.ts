@@ -131,7 +131,7 @@ export function beginClaim(queue: QueueState, claim: Claim, sentAt: number): voi
   queue.expectsWake = false;
   queue.lackedSlots = false;
   queue.jobsToReclaim = queue.jobsToReclaim ? undefined : 0;
-  queue.foundEmpty = false;
+  if (queue.lastClaim === "drained") queue.lastClaim = "empty";
   if (queue.retryAt <= sentAt) queue.retryAt = NEVER;
 }
 

@@ -25,7 +25,7 @@ function useOf({ rate, jobs = 0, expectedFor = [], running = 1, queues = 2, stat
     freeSlots: 10,
     takesJobs: true,
     wasEmpty: true,
-    foundEmpty: true,
+    lastClaim: "drained",
     holdsNoLease: true,
     pollAt: Infinity,
     retryAt: Infinity,
@@ -89,7 +89,7 @@ test.each([
   ["not for a claim", { state: { pollAt: NOW } }, false],
   ["for the only queue's claim", { queues: 1, state: { pollAt: NOW } }, true],
   ["for a claim under a rate", { rate, state: { retryAt: NOW } }, true],
-  ["for the next claim of a backlog", { rate, state: { foundEmpty: false } }, true],
+  ["for the next claim of a backlog", { rate, state: { lastClaim: "empty" } }, true],
   ["not if no claim is due", { rate }, false],
   ["not during a claim", { rate, state: { pollAt: NOW, isClaiming: true } }, false],
 ])("a queue wants a connection: %s", (_, own, wants) => {

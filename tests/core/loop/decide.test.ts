@@ -435,12 +435,11 @@ describe("a drain", () => {
     expect(decide(queue, 0).kind).toBe("send");
     queue.pollAt = NEVER;
     expect(decide(queue, 0).kind).toBe("send");
-    queue.foundEmpty = true;
-    queue.wasEmpty = true;
+    queue.lastClaim = "drained";
     expect(decide(queue, 0)).toEqual({ kind: "stopTaking", why: "empty" });
     const other = idle({ worker: queue.worker });
     run(other, take(other, 1));
-    other.foundEmpty = true;
+    other.lastClaim = "drained";
     expect(decide(other, 0).kind).toBe("wait");
   });
 

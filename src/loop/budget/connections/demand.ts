@@ -40,7 +40,7 @@ export function wantsConnection(use: ConnectionUse, now: number): boolean {
   // Among several queues, it can claim a job without a connection. See `slotsToClaim`.
   if (queue.worker.queues.length > 1 && !waitsBeforeClaim(use)) return false;
   const isClaimDue = Math.min(queue.pollAt, queue.retryAt) <= now;
-  return isClaimDue || (queue.holdsNoLease && !queue.foundEmpty);
+  return isClaimDue || (queue.holdsNoLease && queue.lastClaim !== "drained");
 }
 
 /** Returns how many calls keep one connection busy, while none waits much longer than 250 ms. */
