@@ -220,7 +220,10 @@ function slotWaitEndsAt({ waiting, options, freeSlots }: QueueState): number {
   return first === undefined ? NEVER : first.lease.receivedAt + MAX_WAIT_FOR_SLOT_MS;
 }
 
-/** True if claimed jobs wait for a slot however long it takes. One batch as `prefetch` does not count. */
+/**
+ * True if the user has chosen how many jobs to claim, so they wait for a slot however long it takes.
+ * A batch handler gets its `batchSize` as `prefetch` by default, so that number counts as no choice.
+ */
 function hasFixedPrefetch({ prefetch, batchSize }: LoopOptions): boolean {
   return prefetch !== "auto" && !(batchSize > 1 && prefetch === batchSize);
 }
