@@ -22,8 +22,7 @@ export function leastRetryMs({ options }: JobContext, { delivery }: JobView, ran
 /** Returns the verdict with at least this delay, if it leads to another attempt of the job or of a step. */
 export function withLeastDelay(verdict: Verdict, outcome: Outcome, leastMs: number): Verdict {
   if (verdict.kind !== "retry" || verdict.delayMs >= leastMs) return verdict;
-  if (outcome.kind === "waiting")
-    return "awaitsRetry" in outcome ? { ...verdict, delayMs: leastMs } : verdict;
+  if (outcome.kind === "waiting") return outcome.awaitsRetry ? { ...verdict, delayMs: leastMs } : verdict;
   // A failed run waits if a message begins the next one.
   const isWait = verdict.wait !== undefined || waitsForDeploy(verdict);
   return endsAttempt(outcome) && !isWait ? { ...verdict, delayMs: leastMs } : verdict;

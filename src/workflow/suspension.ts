@@ -68,7 +68,7 @@ export function goingOn(verdict: Conclusion["verdict"]): Conclusion {
 
 /** Like {@linkcode goingOn}, for a run that goes on with a retry. A run that has to end waits for no rate. */
 export function retrying({ halt }: Journal, verdict: Conclusion["verdict"]): Conclusion {
-  return { verdict, outcome: { ...WAITING, ...(halt === undefined && { awaitsRetry: true }) } };
+  return { verdict, outcome: { ...WAITING, awaitsRetry: halt === undefined } };
 }
 
 /** Returns the verdict of a run that goes on at this time, or with its next signal. */

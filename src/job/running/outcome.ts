@@ -23,6 +23,8 @@ export type Outcome =
       readonly mayBeBusy: boolean;
       readonly isFinal?: boolean;
       readonly isBlocked?: boolean;
+      /** True if a step's next attempt follows the wait. */
+      readonly awaitsRetry?: boolean;
       /** Why the run has become blocked. Unset if the last delivery found the same reason. */
       readonly blocked?: string | undefined;
     }

@@ -124,8 +124,8 @@ export class Waits {
   /** Returns the outcome of a run that ends to wait: at a wait, or for a step that has timed out. */
   outcomeBefore(ended: Outcome, abortReason: Error | undefined): Outcome | undefined {
     if (ended.kind === "returned" && this.#suspended) {
-      const retry = this.#open.isRetryNext(this.#suspended.keys) && { awaitsRetry: true };
-      return { kind: "waiting", mayBeBusy: this.parking.wasUnsure, ...retry };
+      const awaitsRetry = this.#open.isRetryNext(this.#suspended.keys);
+      return { kind: "waiting", mayBeBusy: this.parking.wasUnsure, awaitsRetry };
     }
     if (!(abortReason instanceof JobTimeoutError && this.#calls.chargeTimeout(abortReason))) return undefined;
     // The next run waits for the step's backoff, or throws its error.
