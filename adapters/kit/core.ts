@@ -53,7 +53,7 @@ export { shownId } from "../../src/names.ts";
 export { hasRate } from "../../src/port/rules.ts";
 export { ALL_STATES, isUnfinished, NOT_DONE, UNFINISHED } from "../../src/port/states.ts";
 export { rootCause } from "../../src/root_cause.ts";
-export { asError, fullJitter, ignoreRejection } from "../../src/util/async.ts";
+export { allEnded, asError, fullJitter, ignoreRejection } from "../../src/util/async.ts";
 export { fromBase64, toBase64 } from "../../src/util/base64.ts";
 export { hashOf } from "../../src/util/hash.ts";
 export { Chain, Chained } from "../../src/util/linked_list.ts";

@@ -9,6 +9,7 @@ import type { ControlTarget } from "../job/control_target.ts";
 import type { BulkAction, BulkRefusal, BulkResult } from "../job/list/types.ts";
 import { isRun } from "../job/saved.ts";
 import { shownId } from "../names.ts";
+import { allEnded } from "../util/async.ts";
 import { type Cancellation, progressOf } from "../workflow/cancellation.ts";
 import { cancelJob } from "../workflow/control.ts";
 import { maxListed } from "./job_pages.ts";
@@ -45,8 +46,8 @@ export async function changeJobs(
       : [...groupsOf(target, jobs.slice(1).reverse()), jobs.slice(0, 1)];
   const refused: BulkRefusal[] = [];
   for (const group of groups) {
-    const reasons = await forAll(group, (job) =>
-      action === "delete" ? deleteDead(target, job) : cancel(target, job, cancellation),
+    const reasons = await allEnded(
+      group.map((job) => (action === "delete" ? deleteDead(target, job) : cancel(target, job, cancellation))),
     );
     refused.push(...group.flatMap((job, at) => refusalOf(target, job, reasons[at])));
   }
@@ -69,7 +70,7 @@ async function redriveInOrder(target: ControlTarget, jobs: readonly PeekedJob[])
       continue;
     }
     for (const group of groupsOf(target, some)) {
-      const reasons = await forAll(group, (job) => checkDead(target, job));
+      const reasons = await allEnded(group.map((job) => checkDead(target, job)));
       for (const [at, job] of group.entries()) {
         const reason = reasons[at] ?? ((await redrive([job])) > 0 ? undefined : IS_GONE);
         changed += Number(reason === undefined);
@@ -159,16 +160,6 @@ function splitWhere<T>(items: readonly T[], beginsPart: (item: T, last: readonly
     else last.push(item);
   }
   return parts;
-}
-
-/** Rejects only when all calls have ended, so that no job changes after the caller has seen the error. */
-export async function forAll<Job, Result>(
-  group: readonly Job[],
-  call: (job: Job) => Promise<Result>,
-): Promise<Result[]> {
-  const calls = group.map(call);
-  await Promise.allSettled(calls);
-  return Promise.all(calls);
 }
 
 function refusalOf({ queue }: ControlTarget, { id }: PeekedJob, reason: Refusal): BulkRefusal[] {

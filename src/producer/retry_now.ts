@@ -15,11 +15,11 @@ import type { BulkPage, BulkRefusal, BulkResult, RetryFilter } from "../job/list
 import { readSaved } from "../job/saved.ts";
 import { waitingFor } from "../job/waits/details.ts";
 import { shownId } from "../names.ts";
+import { allEnded } from "../util/async.ts";
 import { endDelays } from "../workflow/control.ts";
 import { entriesOf } from "../workflow/journal/details.ts";
 import { Journal } from "../workflow/journal/journal.ts";
 import { matches } from "../workflow/list/list.ts";
-import { forAll } from "./bulk_changes.ts";
 import { findJobs } from "./find_jobs.ts";
 import { maxListed } from "./job_pages.ts";
 import { waitsForRetry } from "./shown_job.ts";
@@ -99,8 +99,10 @@ async function retryFrom(
     const before = broker.requests;
     const affordable = Math.floor((lastRequest - before) / perJob);
     const group = left.splice(0, Math.max(1, Math.min(MAX_AT_ONCE, affordable)));
-    const results = await forAll(group, async (job) =>
-      byId.get(job.id)?.length === 1 ? retry(target, job, rules(job.key)) : SHARES_ID,
+    const results = await allEnded(
+      group.map(async (job) =>
+        byId.get(job.id)?.length === 1 ? retry(target, job, rules(job.key)) : SHARES_ID,
+      ),
     );
     for (const [at, job] of group.entries()) {
       const result = results[at];

@@ -123,3 +123,9 @@ export type Send = <T>(verb: string, call: () => Promise<T>, requests?: number) 
 export function outsideHandlers<T>({ requestMeter }: Platform, run: () => T): T {
   return requestMeter === undefined ? run() : requestMeter.intercept(undefined, run);
 }
+
+/** Like `Promise.all`, but rejects only when all have ended, so that no work goes on unseen. */
+export async function allEnded<T>(promises: readonly (T | Promise<T>)[]): Promise<T[]> {
+  await Promise.allSettled(promises);
+  return Promise.all(promises);
+}

@@ -7,6 +7,8 @@
 import { type PubAck, type Publication, tryPublish } from "../streams/publish.ts";
 import type { JetStreamApi, MessageQuery, StoredMessage } from "./jetstream_api.ts";
 
+export { allEnded } from "../../kit/core.ts";
+
 /** The server cuts a connection that has more than 64 MB to receive, and a message can have 1 MB. */
 export const MAX_READS = 40;
 const MAX_OTHERS = 1_000;
@@ -76,10 +78,4 @@ const publishTo = batched<Publication, PubAck>(async ({ session, verb, timeoutMs
 
 export function publishMessage(api: JetStreamApi, message: Publication): Promise<PubAck> {
   return publishTo(api, message.stream, message);
-}
-
-/** Like `Promise.all`, but rejects only when all have ended, so that no work goes on unseen. */
-export async function allEnded<T>(promises: readonly (T | Promise<T>)[]): Promise<T[]> {
-  await Promise.allSettled(promises);
-  return Promise.all(promises);
 }
