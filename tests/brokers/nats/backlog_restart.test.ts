@@ -68,6 +68,15 @@ describe.each(sized(["newest"], ["2.9", "2.10", "newest"]))("nats-server %s", (v
     expect(await untilEmpty(one.jobs, "slow")).toMatchObject({ failed: 0 });
   }, 120_000);
 
+  test("a job that has waited for half of its lease is renewed early", async () => {
+    // The handler ends before the usual renewal.
+    const work = queue("waited").handle(() => Bun.sleep(2_000), { lease: 10_000 });
+    const { jobs, sent } = await filled(work, ["a"]);
+    await Bun.sleep(5_000);
+    expect(await jobs.drain()).toMatchObject({ acked: 1 });
+    expect(sent.renewals).toBeGreaterThan(0);
+  });
+
   // A worker on 2.9 does not know the server's time, so it takes each job for an old one.
   if (version !== "2.9")
     test("a new job is not renewed early", async () => {

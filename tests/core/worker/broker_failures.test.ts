@@ -45,6 +45,19 @@ describe("while other requests work", () => {
     expect(status()).toEqual(RECOVERED);
   });
 
+  test.each([
+    ["verdicts", PLAIN],
+    ["verdicts in an exchange", {}],
+  ] as const)("%s still fail when their jobs come back after an outage", async (_, options) => {
+    const isOutage = (at: number) => at > 50 && at < 2 * LEASE_MS;
+    const { world, status } = await started(options, ({ at, settle }) => isOutage(at) || settle.length > 0);
+    await world.platform.pass(2.5 * LEASE_MS);
+    expect(status()).toEqual(FAILING);
+    world.broker.fault = () => undefined;
+    await world.platform.pass(LEASE_MS);
+    expect(status()).toEqual(RECOVERED);
+  });
+
   test("a watch fails until it works, but it stops no job", async () => {
     const { world, status } = await started({}, isVerb("watch"));
     await world.platform.pass(60_000);

@@ -22,4 +22,12 @@ export const DIAGNOSIS: readonly Mutant[] = [
     replace: "",
     tests: ["tests/brokers/last_drain.test.ts"],
   },
+  {
+    name: "diagnosis-jobs-come-back",
+    loses: "a broker that refuses verdicts has not recovered when their jobs come back",
+    file: "src/worker/broker_failures.ts",
+    search: "if (hasBroughtJobs && !hasStored) return;",
+    replace: "",
+    tests: ["tests/core/worker/broker_failures.test.ts"],
+  },
 ];

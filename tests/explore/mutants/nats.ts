@@ -68,6 +68,14 @@ export const NATS: readonly Mutant[] = [
     tests: PULL,
   },
   {
+    name: "nats-early-renewal",
+    loses: "a job that has waited for over a third of its lease does not run twice after a restart",
+    file: "adapters/nats/delivery/claim_registry.ts",
+    search: "storedMs(info) > leaseMs / 3",
+    replace: "storedMs(info) > leaseMs",
+    tests: ["tests/brokers/nats/backlog_restart.test.ts"],
+  },
+  {
     name: "nats-acks-are-read",
     loses: "an ack counts only once the server is known to have read it",
     file: "adapters/nats/delivery/settle.ts",
