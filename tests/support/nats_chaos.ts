@@ -17,7 +17,6 @@ export interface ChaosOptions {
   readonly freezeMs: number;
   /** The time of a job, in milliseconds. One of five hundred takes half a lease. */
   readonly jobMs: number;
-  readonly say?: (line: string) => void;
 }
 
 export interface ChaosReport {
@@ -45,7 +44,6 @@ const UNDONE_MS = 1_000;
 
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const { jobs, leaseMs, freezeMs, jobMs } = options;
-  const say = options.say ?? (() => {});
   const server = await startNats();
   const proxy = await WebSocketProxy.start(server.webSocketPort);
   const platform = bunPlatform();
@@ -132,9 +130,6 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
     onSettled = () => {};
     recoveries.push({ what, ms: performance.now() - from });
     disturbed = false;
-    say(
-      `  ${what}: working again after ${Math.round(performance.now() - from)} ms; ${finished.size} of ${jobs} done`,
-    );
   };
   const trapped = (word: string) =>
     new Promise<void>((resolve) => {

@@ -1,7 +1,4 @@
-/**
- * Tests restarts, cut connections and a freeze under load. The script in bench/programs does the same at full
- * size.
- */
+/** Tests restarts, cut connections and a freeze under load. */
 import { expect, test } from "bun:test";
 import { runChaos } from "../../support/nats_chaos.ts";
 
