@@ -51,7 +51,6 @@ export default defineConfig({
   lang: "en",
   head: [["link", { rel: "icon", href: "/icon.svg" }]],
   cleanUrls: true,
-  srcExclude: Object.keys(JSON.parse(readFileSync(join(DOCS, "../tools/moved_pages.json"), "utf8"))),
   rewrites: { "README.md": "index.md" },
   markdown: {
     languageAlias: { conf: "nginx", redis: "shell" },

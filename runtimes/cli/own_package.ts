@@ -9,6 +9,7 @@ import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { CommandError } from "./input/flags.ts";
 import { ownPath } from "./module_path.ts";
@@ -72,6 +73,9 @@ async function copyPackage(to: string, isWanted: (path: string) => boolean): Pro
     await Promise.all((await readdir(source)).map((name) => copy(`${path}/${name}`)));
   };
   for (const name of [...manifest.files, "LICENSE", "README.md"]) await copy(name);
+  // A checkout has no links at the former paths of pages. A package has them, and they were copied.
+  const movedPages = join(PACKAGE_ROOT, "tools/moved_pages.js");
+  if (existsSync(movedPages)) (await import(pathToFileURL(movedPages).href)).writeLinks(join(to, "docs"));
   // Some versions of npm run `prepare` despite --ignore-scripts, and a workspace would install the tools.
   // A published copy has a scoped name.
   const withoutBuild = { ...manifest, name: "eddy", scripts: undefined, devDependencies: undefined };

@@ -1,10 +1,9 @@
 /** Checks the documentation without running it: its links, settings and file names. */
 import { describe, expect, test } from "bun:test";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import * as eddy from "../../src/mod.ts";
-import moved from "../../tools/moved_pages.json";
 import { type Page, pageAt, pages } from "../support/pages.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
@@ -48,12 +47,7 @@ describe("links", () => {
 
   test("lead to files and headings that are there", async () => {
     const broken: string[] = [];
-    const formerPages = Object.keys(moved).map((name) => ({
-      path: `docs/${name}`,
-      text: readFileSync(join(ROOT, "docs", name), "utf8"),
-      blocks: [],
-    }));
-    for (const page of [...pages, CHANGELOG, ...formerPages]) {
+    for (const page of [...pages, CHANGELOG]) {
       for (const link of linksOf(page)) {
         const [path = "", anchor] = link.split("#");
         const target = path === "" ? join(ROOT, page.path) : join(ROOT, dirname(page.path), path);
@@ -80,7 +74,6 @@ describe("links", () => {
       ),
     ]);
     expect([...new Set(targets)].filter((path) => !packed.has(path))).toEqual([]);
-    expect(Object.keys(moved).filter((path) => !packed.has(`docs/${path}`))).toEqual([]);
     expect([...packed].filter((path) => /^docs\/(api|node_modules|\.vitepress)\//.test(path))).toEqual([]);
   }, 240_000);
 

@@ -1,7 +1,6 @@
 /** The pages that people read: README.md and those in `docs`, with their code blocks. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import moved from "../../tools/moved_pages.json";
 
 const ROOT = join(import.meta.dir, "../..");
 
@@ -27,7 +26,6 @@ export const pages: readonly Page[] = [
   "README.md",
   ...readdirSync(join(ROOT, "docs"), { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".md") && !/^(node_modules|\.vitepress|api)\//.test(path))
-    .filter((path) => !(path in moved))
     .map((path) => join("docs", path))
     .sort(),
 ].map((path) => {

@@ -5,6 +5,7 @@ import { mkdir, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { delimiter, dirname } from "node:path";
 import { $ } from "bun";
 import { agentsFile } from "../../../runtimes/cli/init/agents_file.ts";
+import moved from "../../../tools/moved_pages.json";
 import { ROOT } from "../../hosts/inside/process.ts";
 import { NODE } from "../../hosts/node/process.ts";
 import { sized } from "../../support/sized.ts";
@@ -102,7 +103,7 @@ test("if npm cannot pack Eddy, the message says so, and the same command works l
 });
 
 test.each(readdirSync(`${ROOT}/templates`))(
-  "%s gets AGENTS.md, and keeps secrets out of git",
+  "%s gets AGENTS.md and the former paths of pages, and keeps secrets out of git",
   async (name) => {
     await using folder = await scratch();
     expect(await eddy(["init", ".", "--template", name], { cwd: folder.path, env: ONLY_BUN })).toMatchObject({
@@ -119,6 +120,7 @@ test.each(readdirSync(`${ROOT}/templates`))(
     expect(linked.filter((path) => !packed.includes(path.replace("node_modules/eddy/", "package/")))).toEqual(
       [],
     );
+    expect(Object.keys(moved).filter((path) => !packed.includes(`package/docs/${path}`))).toEqual([]);
 
     const secrets = [".env", ".env.local", ".env.production", ".dev.vars", ".dev.vars.staging"];
     const shared = [".env.example", ".dev.vars.example", "AGENTS.md"];
