@@ -1,17 +1,17 @@
 /** Checks the documentation without running it: its links, settings and file names. */
 import { describe, expect, test } from "bun:test";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import * as eddy from "../../src/mod.ts";
 import { type Page, pageAt, pages } from "../support/pages.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
-const CHANGELOG: Page = {
-  path: "CHANGELOG.md",
-  text: await readFile(join(ROOT, "CHANGELOG.md"), "utf8"),
+const OTHER_PAGES: readonly Page[] = ["CHANGELOG.md", "CONTRIBUTING.md"].map((path) => ({
+  path,
+  text: readFileSync(join(ROOT, path), "utf8"),
   blocks: [],
-};
+}));
 /** `console` is for commands that need an account or a server of the reader's. */
 const LANGUAGES = ["ts", "js", "sh", "json", "toml", "text", "console", "conf", "dockerfile", "redis", "sql"];
 
@@ -47,7 +47,7 @@ describe("links", () => {
 
   test("lead to files and headings that are there", async () => {
     const broken: string[] = [];
-    for (const page of [...pages, CHANGELOG]) {
+    for (const page of [...pages, ...OTHER_PAGES]) {
       for (const link of linksOf(page)) {
         const [path = "", anchor] = link.split("#");
         const target = path === "" ? join(ROOT, page.path) : join(ROOT, dirname(page.path), path);
@@ -67,7 +67,7 @@ describe("links", () => {
     });
     const [{ files }] = (await new Response(pack.stdout).json()) as [{ files: { path: string }[] }];
     const packed = new Set(files.map(({ path }) => path));
-    const targets = [...pages, CHANGELOG].flatMap((page) => [
+    const targets = [...pages, ...OTHER_PAGES].flatMap((page) => [
       page.path,
       ...linksOf(page).map((link) =>
         join(dirname(page.path), link.replace(/#.*/, "") || basename(page.path)),
