@@ -7,7 +7,7 @@ import { execFile } from "node:child_process";
 import { existsSync, statSync } from "node:fs";
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import process from "node:process";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
@@ -68,8 +68,9 @@ async function copyPackage(to: string, isWanted: (path: string) => boolean): Pro
     const source = join(PACKAGE_ROOT, path);
     // Like npm, skip what is missing. Tools that prune `node_modules` delete such files.
     if (!existsSync(source) || !isWanted(path) || manifest.files.includes(`!${path}`)) return;
-    if (statSync(source).isFile()) return await copyFile(source, join(to, path));
-    await mkdir(join(to, path), { recursive: true });
+    const isFile = statSync(source).isFile();
+    await mkdir(join(to, isFile ? dirname(path) : path), { recursive: true });
+    if (isFile) return await copyFile(source, join(to, path));
     await Promise.all((await readdir(source)).map((name) => copy(`${path}/${name}`)));
   };
   for (const name of [...manifest.files, "LICENSE", "README.md"]) await copy(name);
