@@ -35,7 +35,7 @@ const RUNTIMES = {
     add: "bun add hono valibot @upstash/redis nats.ws",
     test: "bun test",
     frozen: "bun install --frozen-lockfile",
-    pack: "bun install && bun pm pack --ignore-scripts",
+    pack: "bun install && bun pm pack",
     upgrade: `cp ../eddy/*.tgz . && bun add eddy@file:eddy-${NEXT}.tgz`,
   },
   Deno: {
