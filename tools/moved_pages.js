@@ -43,5 +43,5 @@ function runAt(step) {
   else if (step === "postpack" || !isPacking) removeLinks("docs");
 }
 
-// `eddy init` imports this file.
+// `eddy init` loads this file.
 if (process.argv[1]?.endsWith("moved_pages.js")) runAt(process.argv[2]);

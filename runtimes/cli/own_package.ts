@@ -6,10 +6,10 @@
 import { execFile } from "node:child_process";
 import { existsSync, statSync } from "node:fs";
 import { copyFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
-import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { CommandError } from "./input/flags.ts";
 import { ownPath } from "./module_path.ts";
@@ -75,8 +75,9 @@ async function copyPackage(to: string, isWanted: (path: string) => boolean): Pro
   };
   for (const name of [...manifest.files, "LICENSE", "README.md"]) await copy(name);
   // A checkout has no links at the former paths of pages. A package has them, and they were copied.
+  // JSR would warn of an `import()`.
   const movedPages = join(PACKAGE_ROOT, "tools/moved_pages.js");
-  if (existsSync(movedPages)) (await import(pathToFileURL(movedPages).href)).writeLinks(join(to, "docs"));
+  if (existsSync(movedPages)) createRequire(movedPages)(movedPages).writeLinks(join(to, "docs"));
   // Some versions of npm run `prepare` despite --ignore-scripts, and a workspace would install the tools.
   // A published copy has a scoped name.
   const withoutBuild = { ...manifest, name: "eddy", scripts: undefined, devDependencies: undefined };
