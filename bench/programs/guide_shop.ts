@@ -101,10 +101,10 @@ async function measure(setup: Setup): Promise<void> {
   });
   await count("a mail, enqueued 16 at a time", SAMPLES, BATCH, batch);
   await count("a webhook, with a key", SAMPLES, 1, webhook);
-  await count("a summary, with four polls", SAMPLES, 1, summary);
+  await count("a summary, with four polls of its status", SAMPLES, 1, summary);
   await order();
   await count("an order, with its mail", SAMPLES, 1, order);
-  await count("a statement, among 1,200", 1, STATEMENTS, () =>
+  await count("one of 1,200 monthly statements", 1, STATEMENTS, () =>
     get("bill").then(() => finish("/statement", STATEMENTS)),
   );
   await nextTick();

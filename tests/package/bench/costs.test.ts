@@ -28,6 +28,8 @@ const UNSTATED: Readonly<Record<string, number>> = {
   "a minute of an idle consumer object": 9,
   "a worker's job, one by one": 23,
   "a worker's job, in batches of 16": 1.4,
+  "written in an idle hour": 0,
+  "read per job, beside 2,000 delayed jobs": 45,
   "written per job, at 23 a minute": 2.5,
   "written per job, in batches of 16": 0.17,
   "written per job of a schedule": 8,
