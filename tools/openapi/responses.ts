@@ -275,6 +275,7 @@ const CALL = shape<CallDetails>({
     ),
   ),
   value: described(v.optional(v.unknown()), "A large value is replaced by its size"),
+  isTimedOut: described(mark, "A `waitFor` or a `receive` has ended by its timeout"),
   isHidden: mark,
   stack: v.optional(text),
   error: v.optional(PLAIN_ERROR),

@@ -103,19 +103,20 @@ function attemptText({ error, isInterrupted, endedAt }: AttemptDetails, number: 
 
 /** Returns a text such as `step charge done: {"id":7}`. */
 function callText(call: CallDetails): string {
-  const { kind, name, state, child, until, error, isHidden, value } = call;
+  const { kind, name, child, until, error, isHidden, value } = call;
   const outcome = error?.message ?? (isHidden ? "hidden" : JSON.stringify(value));
   return [
     // The name of an undo begins with that word.
     kind === "undo" ? name : `${kind} ${name}`,
     child === undefined ? "" : ` (${shownJobRef(child)})`,
-    ` ${state === "open" ? openState(call) : state}`,
+    ` ${stateText(call)}`,
     until === undefined ? "" : ` until ${shownMoment(until)}`,
     outcome === undefined ? "" : `: ${shortened(outcome)}`,
   ].join("");
 }
 
-function openState({ kind, until }: CallDetails): string {
+function stateText({ state, kind, until, isTimedOut }: CallDetails): string {
+  if (state !== "open") return isTimedOut ? "timed out" : state;
   if (kind === "sleep") return "sleeping";
   if (kind === "signal" || kind === "message" || kind === "child") return "waiting";
   return until === undefined ? "running" : "retrying";

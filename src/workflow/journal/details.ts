@@ -68,6 +68,8 @@ export interface CallDetails {
   /** Each attempt of a step, also those before a redrive. Oldest first. */
   readonly history?: readonly AttemptDetails[] | undefined;
   readonly value?: unknown;
+  /** True if a `waitFor` or a `receive` has ended by its timeout. Its state is `done`. */
+  readonly isTimedOut?: true | undefined;
   /** True if the step hides its value. */
   readonly isHidden?: true | undefined;
   /** The stack of a failed step's error. */
@@ -183,6 +185,8 @@ function callOf(call: Call, history: readonly AttemptDetails[] | undefined): Cal
   const state = outcome ? (hasFailed(call) ? "failed" : "done") : closedAt === undefined ? "open" : "closed";
   const error = errorOf(call);
   const endedAt = outcome?.at ?? closedAt;
+  // Each signal and message has JSON, which is `true` if its sender gave no value.
+  const isTimedOut = (kind === "signal" || kind === "message") && state === "done" && !outcome?.value;
   return {
     name,
     kind,
@@ -196,6 +200,7 @@ function callOf(call: Call, history: readonly AttemptDetails[] | undefined): Cal
     ...(isHidden
       ? { isHidden }
       : outcome?.value !== undefined && { value: decodeValue(outcome.value, "shown") }),
+    ...(isTimedOut && { isTimedOut }),
     ...(error && { error }),
     ...(outcome?.stack && { stack: outcome.stack }),
     ...(id !== undefined && { child: { queue, id } }),
