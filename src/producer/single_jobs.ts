@@ -326,13 +326,15 @@ export function detailsOf(queue: string, job: PeekedJob, use: ValueUse = "shown"
   // A run keeps only the failure that has ended it.
   const failure =
     run && fields.status !== "failed" ? undefined : fields.failure && withoutTries(fields.failure);
-  // The engine knows why a job is dead, even where nothing could be saved.
+  // The engine knows why a job is dead, even if its last attempt saved nothing, as after a crash.
+  const isOlder =
+    job.state === "dead" && !run && failure?.attempt !== job.attempts && failure?.message !== error;
   const known =
-    failure ??
-    (error === undefined ? undefined : { message: error, attempt: job.attempts, at: job.diedAt ?? 0 });
+    (isOlder ? undefined : failure) ??
+    (error === undefined ? failure : { message: error, attempt: job.attempts, at: job.diedAt ?? 0 });
   const isDone = job.state === "done";
   const failures =
-    isDone && failure
+    failure && (isDone || known !== failure)
       ? [...earlier, { attempt: failure.attempt, at: failure.at, message: failure.message }]
       : earlier;
   return {

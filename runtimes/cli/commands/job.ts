@@ -5,8 +5,13 @@
  */
 
 import { describeNotUndone } from "../../../src/define/failed_job.ts";
-import type { JobFailure } from "../../../src/errors.ts";
 import { EXPIRES_HEADER } from "../../../src/job/enqueue/new_jobs.ts";
+import {
+  attemptNumbers,
+  NO_OUTCOME,
+  type PastAttempts,
+  pastAttemptsOf,
+} from "../../../src/job/past_attempts.ts";
 import { statusOf } from "../../../src/job/status.ts";
 import type { JobDetails } from "../../../src/producer/single_jobs.ts";
 import { shownDuration } from "../../../src/util/duration_text.ts";
@@ -69,7 +74,7 @@ export function rowsOf(
   now: number,
 ): string[][] {
   // The HTTP API shows no notes to a read token.
-  const { failure, failures = [], notes = [], signals = {}, parent, progress, result, run } = job;
+  const { failure, notes = [], signals = {}, parent, progress, result, run } = job;
   // Headers' values may be secret, so only their names are shown.
   const { [EXPIRES_HEADER]: expiresMs, ...headers } = job.headers;
   const when = (at: number | undefined) =>
@@ -112,15 +117,18 @@ export function rowsOf(
     run ? ["journal", ...journalLines(run, now, failure?.stack)] : ["steps", ...byName(job.steps)],
     ["notes", ...notes.map(({ at, text }) => `${fromNow(at, now)}: ${text}`)],
     ["result", ...(job.resultLost === undefined ? json(result) : [job.resultLost])],
-    ["failed", ...failures.map((one) => `attempt ${one.attempt}, ${fromNow(one.at, now)}: ${one.message}`)],
-    ["failure", ...(failure === undefined ? [] : failureLines(failure, now))],
+    ...pastAttemptsOf(job).map((attempts) => attemptsRow(attempts, now)),
   ];
 }
 
-function failureLines({ attempt, at, message, stack, step }: JobFailure, now: number): string[] {
-  // The stack begins with the message.
+function attemptsRow({ numbers, failure }: PastAttempts, now: number): string[] {
+  if (failure === undefined) return ["unknown", `${attemptNumbers(numbers)}: ${NO_OUTCOME}`];
+  const { at, message, stack, step } = failure;
   const place = step === undefined ? "" : `step "${step}", `;
-  return [`${place}attempt ${attempt}, ${fromNow(at, now)}`, ...foldedStack(stack ?? message)];
+  const times = numbers.length > 1 ? `${numbers.length} times, last ` : "";
+  const title = `${place}${attemptNumbers(numbers)}, ${times}${fromNow(at, now)}`;
+  // The stack begins with the message.
+  return ["failure", title, ...foldedStack(stack ?? message)];
 }
 
 /** Returns a time as a reader thinks of it: `5m ago`, `in 2h`. */

@@ -6,6 +6,7 @@
 
 import { jsonOf } from "../../define/json.ts";
 import { type JobFailure, TooLargeError } from "../../errors.ts";
+import { MAX_EARLIER_FAILURES, MAX_EARLIER_LENGTH } from "../past_attempts.ts";
 import type { Chunk, JobNote, Overrun, Saved, StepRecord } from "../saved.ts";
 import type { Output } from "../streams/output.ts";
 import type { Work } from "./engine.ts";
@@ -19,9 +20,6 @@ const MAX_RECORDS = 600_000;
 const MAX_NOTES = 20;
 const MAX_NOTE_LENGTH = 500;
 const MAX_STACK_LENGTH = 2_000;
-/** Of earlier attempts, only the beginning of the message is kept. */
-const MAX_EARLIER_FAILURES = 10;
-const MAX_EARLIER_LENGTH = 200;
 
 const GO_ON = "go on in a new job: call job.enqueue, and return";
 
