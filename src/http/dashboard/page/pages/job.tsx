@@ -5,6 +5,7 @@
  */
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
+import { attemptNumbers, NO_OUTCOME, pastAttemptsOf } from "../../../../job/past_attempts.ts";
 import { statusOf } from "../../../../job/status.ts";
 import { useCanChange } from "../access.ts";
 import { cancel, redrive, runAgain, runNow } from "../actions.tsx";
@@ -114,35 +115,33 @@ function Actions(props: Job & { onCancel(): void }) {
 interface Moment {
   /** Unix milliseconds. Unset for what happens now, or if the time is unknown. */
   readonly at?: number | undefined;
-  readonly kind: "past" | "note" | "dead" | "done" | "held" | "next";
+  /** Places a moment without a time: it came before this one. */
+  readonly beforeAt?: number | undefined;
+  readonly kind: "past" | "note" | "unknown" | "dead" | "done" | "held" | "next";
   readonly title: string;
   readonly more?: ComponentChildren;
 }
 
+function attemptMoments(job: Job): Moment[] {
+  return pastAttemptsOf(job).map(({ numbers, failure }, i, all): Moment => {
+    const name = capital(attemptNumbers(numbers));
+    if (failure === undefined) {
+      const beforeAt = all.slice(i).find((next) => next.failure)?.failure?.at || job.doneAt || job.diedAt;
+      return { beforeAt, kind: "unknown", title: name, more: <p>{capital(NO_OUTCOME)}.</p> };
+    }
+    const title = `${name} failed${numbers.length > 1 ? `, ${numbers.length} times with this error` : ""}`;
+    return { at: failure.at || undefined, kind: "dead", title, more: <Stack {...failure} /> };
+  });
+}
+
 /** Returns what is known of a job's life, in order. */
 function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
-  const { state, attempts, enqueuedAt, failure, failures = [], notes = [], dueAt, diedAt, doneAt } = job;
+  const { state, attempts, enqueuedAt, notes = [], dueAt, diedAt, doneAt } = job;
   const past: Moment[] = [
     { at: enqueuedAt, kind: "past", title: "Enqueued" },
     ...notes.map(({ at, text }): Moment => ({ at, kind: "note", title: visible(text) })),
-    ...failures.map(
-      ({ at, attempt, message }): Moment => ({
-        at,
-        kind: "dead",
-        title: `Attempt ${attempt} failed`,
-        more: <Stack message={message} />,
-      }),
-    ),
+    ...attemptMoments(job),
   ];
-  if (failure !== undefined) {
-    const { at, attempt } = failure;
-    past.push({
-      at: at || undefined,
-      kind: "dead",
-      title: `Attempt ${attempt} failed`,
-      more: <Stack {...failure} />,
-    });
-  }
   if (state === "dead")
     past.push({
       at: diedAt,
@@ -158,7 +157,7 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
       more,
     });
   }
-  past.sort((a, b) => (a.at ?? Infinity) - (b.at ?? Infinity));
+  past.sort((a, b) => (a.at ?? a.beforeAt ?? Infinity) - (b.at ?? b.beforeAt ?? Infinity));
   if (end !== undefined) return [...past, { kind: "past", title: END_TEXTS[end] }];
   if (state === "held")
     past.push({

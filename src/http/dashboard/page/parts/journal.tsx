@@ -5,6 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { attemptNumbers } from "../../../../job/past_attempts.ts";
 import { type Span, type TimeAxis, timeAxis } from "../../../../util/time_axis.ts";
 import type { CallDetails } from "../../../../workflow/journal/details.ts";
 import {
@@ -19,7 +20,7 @@ import {
   visible,
   withoutName,
 } from "../format.ts";
-import { type CallRow, marksOf, type NoteRow, type Row } from "../journal_rows.ts";
+import { type Attempt, type CallRow, marksOf, type NoteRow, type Row } from "../journal_rows.ts";
 import { Icon, type IconName } from "./icon.tsx";
 import { SearchField } from "./search_field.tsx";
 import { Hidden, Stack } from "./text.tsx";
@@ -120,7 +121,8 @@ const ICONS: Record<CallDetails["kind"], IconName> = {
 };
 
 /** Returns the call's state, with the names that runs have. */
-function stateOf({ call: { state, kind, error }, attempts }: CallRow): string {
+function stateOf({ call: { state, kind, error, isTimedOut }, attempts }: CallRow): string {
+  if (isTimedOut) return "timed out";
   if (state !== "open") return state === "closed" ? "cancelled" : state;
   if (attempts.at(-1)?.state === "running") return "running";
   return kind === "sleep" ? "sleeping" : error ? "retrying" : "waiting";
@@ -140,7 +142,7 @@ function Call({ row, axis, isFailing }: CallProps) {
   const isStep = call.kind === "step" || call.kind === "undo";
   const remarks = [!isStep && call.kind, state !== "done" && state, tries > 1 && counted(tries, "attempt")];
   return (
-    <li class={`call ${state}`}>
+    <li class={`call ${state.replace(" ", "-")}`}>
       <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
         <time title={clock(from)}>{timeOfDay(from)}</time>
         <span class="name" title={firstLine(name)}>
@@ -161,6 +163,20 @@ function Call({ row, axis, isFailing }: CallProps) {
   );
 }
 
+/** Returns a line for each attempt. Attempts with the same error share the line of the last one. */
+function attemptLines(attempts: readonly Attempt[]) {
+  const numbered = attempts.filter(({ state }) => state !== "interrupted");
+  return attempts.flatMap((attempt) => {
+    const { from, to, state, error } = attempt;
+    const equal = error === undefined ? [attempt] : attempts.filter((other) => other.error === error);
+    if (attempt !== equal.at(-1)) return [];
+    const name =
+      state === "interrupted" ? "attempt" : attemptNumbers(equal.map((one) => numbered.indexOf(one) + 1));
+    const title = `${capital(name)} ${state} · ${equal.length > 1 ? `${equal.length} times` : duration(to - from)}`;
+    return { at: from, level: `attempt ${state}`, title, text: withoutName(error ?? "") };
+  });
+}
+
 function Details({
   row: { from, call, attempts, log },
   state,
@@ -169,16 +185,9 @@ function Details({
   readonly state: string;
 }) {
   const { kind, until, child, error, stack, value, isHidden } = call;
-  let number = 0;
-  const lines = [
-    ...attempts.map(({ from, to, state, error = "" }) => ({
-      at: from,
-      level: `attempt ${state}`,
-      title: `Attempt ${state === "interrupted" ? "" : `${++number} `}${state} · ${duration(to - from)}`,
-      text: withoutName(error),
-    })),
-    ...log.map((line) => ({ ...line, title: undefined })),
-  ].sort((a, b) => a.at - b.at);
+  const lines = [...attemptLines(attempts), ...log.map((line) => ({ ...line, title: undefined }))].sort(
+    (a, b) => a.at - b.at,
+  );
   return (
     <div class="details">
       <p>
