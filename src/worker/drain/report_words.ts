@@ -42,7 +42,7 @@ export function outcomesOf(report: DrainReport): string[] {
     [cancelled, (count) => `${count} cancelled`],
     [lost, (count) => `${count} lost to another worker`],
     [abandoned, (count) => `${count} abandoned in a handler`],
-    [failedSteps, (count) => counted(count, "failed step")],
+    [failedSteps, (count) => counted(count, "step error")],
     [blocked, (count) => `${counted(count, "check")} of blocked runs`],
     [notUndone, (count) => `${counted(count, "call")} not undone`],
   ];

@@ -80,7 +80,7 @@ test("each piece of advice leads to finished work", async () => {
 
   const { page, faults } = await openPage(browser, server.url.origin);
   await sees(page, "4 blocked", ".failures");
-  await sees(page, "orders 12 failed attempts");
+  await sees(page, "orders 12 errors");
   const groups = await textsOf(page, ".failures a");
   expect(groups.map((text) => text.replace(/First seen [^.]*(\.\d[^.]*)?\. /, " | ")).sort()).toEqual([
     "1 failedmailsHTTP 429 from the mailer | Fix the cause, then redrive them.",

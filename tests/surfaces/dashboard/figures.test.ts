@@ -82,7 +82,7 @@ describe("a queue is failing", () => {
   };
 
   test("if many attempts of the last minutes failed", () => {
-    expect(reasonsFor([10, 20], [5, 5], [0, 2])).toEqual(["12 failed attempts and 30 done in 10 min"]);
+    expect(reasonsFor([10, 20], [5, 5], [0, 2])).toEqual(["12 errors and 30 done in 10 min"]);
   });
   test("but not if they were few, or long ago", () => {
     expect(reasonsFor([1, 0], [2, 5], [0, 1])).toEqual([]);

@@ -45,7 +45,7 @@ test("a Worker serves it, and shows sizes and rates", async () => {
     expect(headings).toEqual([
       "Queue",
       "Done/min",
-      "Failed/min",
+      "Errors/min",
       "Ready",
       "Waited",
       "Oldest",

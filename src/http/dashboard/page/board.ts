@@ -200,7 +200,7 @@ function failingOf(own: QueueHistory | undefined): string | undefined {
   const done = total(own.done.slice(-FAILING_MINUTES));
   const failed = failuresOf((name) => total(own[name]?.slice(-FAILING_MINUTES) ?? []));
   if (done + failed < LEAST_ATTEMPTS || failed / (done + failed) < FAILING_SHARE) return undefined;
-  return `${counted(failed, "failed attempt")} and ${count(done)} done in ${FAILING_MINUTES} min`;
+  return `${counted(failed, "error")} and ${count(done)} done in ${FAILING_MINUTES} min`;
 }
 
 /** Returns the queues that a person should look at, the most urgent first. */

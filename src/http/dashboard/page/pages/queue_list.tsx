@@ -44,7 +44,7 @@ export function QueuesPage({ board, range, isStale }: QueuesPageProps): JSX.Elem
           series={[
             { label: "done", color: "--done", kind: "bars", values: summed(history.queues, "done") },
             {
-              label: "failed",
+              label: "errors",
               color: "--dead",
               kind: "down",
               values: failedAttempts(history.queues),
@@ -93,7 +93,7 @@ interface Column {
 const COLUMNS: readonly Column[] = [
   { label: "Done/min", isOfHistory: true, value: ({ rates }) => rates?.done, shown: average },
   {
-    label: "Failed/min",
+    label: "Errors/min",
     isOfHistory: true,
     isWide: true,
     kind: "dead",
