@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
 import type { JobFilter } from "../../../../job/list/types.ts";
 import type { ListedJob } from "../../../../producer/shown_job.ts";
@@ -30,6 +30,7 @@ import { Icon } from "../parts/icon.tsx";
 import { Keys } from "../parts/keys.tsx";
 import { NoHistory } from "../parts/no_history.tsx";
 import { PauseChip } from "../parts/pause.tsx";
+import { Retries } from "../parts/retries.tsx";
 import { Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
@@ -55,6 +56,11 @@ export function QueuePage({ board, queue, range, tab, filter }: QueuePageProps):
     ...STATES.map(([one, label]) => [one, label, one === "done" ? undefined : sizes?.[one]] as const),
     ["schedules", "Schedules"],
   ];
+  const tabBar = useRef<HTMLElement>(null);
+  // On a phone, the tabs scroll sideways.
+  useEffect(() => {
+    tabBar.current?.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
+  }, [tab]);
   if (queue.served === false)
     return (
       <>
@@ -85,7 +91,7 @@ export function QueuePage({ board, queue, range, tab, filter }: QueuePageProps):
           <JobActions {...{ queue, state, filter, jobs }} />
         )}
       </header>
-      <nav class="tabs" aria-label="Jobs by state">
+      <nav ref={tabBar} class="tabs" aria-label="Jobs by state">
         {tabs.map(([one, label, many]) => (
           <a
             key={one}
@@ -205,12 +211,13 @@ function Overview({ board, queue, range }: OverviewProps) {
   return (
     <>
       <Diagnosis diagnosis={diagnosis} />
+      {(sizes?.delayed ?? 0) > 0 && <Retries queue={queue} />}
       <NoHistory {...board} />
       {(stats !== null || own !== undefined) && (
         <Totals
           figures={[
             ["Done per minute", rates && average(rates.done)],
-            ["Failed per minute", rates && average(rates.failed)],
+            ["Errors per minute", rates && average(rates.failed)],
             ["Running", count(sizes?.held ?? stats?.running ?? 0)],
             ["Waited", waitedMs === undefined ? undefined : duration(waitedMs)],
             ["Job time", jobMs === undefined ? undefined : duration(jobMs)],
@@ -239,7 +246,7 @@ function Overview({ board, queue, range }: OverviewProps) {
             format={average}
             series={[
               { label: "done", color: "--done", kind: "bars", values: own.done },
-              { label: "failed", color: "--dead", kind: "down", values: failedAttempts([own]) },
+              { label: "errors", color: "--dead", kind: "down", values: failedAttempts([own]) },
             ]}
           />
           <Chart

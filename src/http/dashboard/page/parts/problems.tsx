@@ -14,6 +14,7 @@ import { capital, clock, count, counted, firstLine, fromNow, withoutName } from 
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
 import { Diagnoses, LastDrainLine } from "./diagnosis.tsx";
+import { Icon } from "./icon.tsx";
 import { isStandstill, Silence, useOverdue } from "./silence.tsx";
 
 const POLL_MS = 20_000;
@@ -125,9 +126,13 @@ export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
   if (awaitsCron) title = "Waiting for the first cron";
   if (storeError) title = "The broker refuses writes";
   if (isStale) title = "The queues cannot be read";
+  const isTrouble = isStale || storeError || troubled > 0 || (isStill && !awaitsCron);
   return (
     <section class="concerns">
-      <h1 tabIndex={-1}>{title}</h1>
+      <h1 tabIndex={-1} class={isTrouble ? "trouble" : undefined}>
+        {isTrouble && <Icon name="alert" />}
+        {title}
+      </h1>
       {awaitsCron && <p class="intro">{`${NO_DRAIN_YET}. ${ADD_CRON}.`}</p>}
       {isFine && !isStill && (
         <p class="intro">Nothing is failing, blocked, paused or more than five minutes late.</p>
@@ -185,7 +190,7 @@ function linkOf({ queue, kind, isOfRuns, step, error }: QueueProblem): string {
   return linkTo(["queues", queue, kind === "retrying" ? "delayed" : "dead"], { error });
 }
 
-function Group(problem: QueueProblem): JSX.Element {
+export function Group(problem: QueueProblem): JSX.Element {
   const { queue, kind, step, error, count: many, hasMore, since } = problem;
   const [name] = KINDS[kind];
   return (
