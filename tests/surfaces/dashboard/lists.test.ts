@@ -41,7 +41,7 @@ test("on NATS and on a phone, jobs can be told apart, and no figure stands for a
     `{"to":"${"x".repeat(153)}…`,
     '{"to":"שלום עולם \\u{202e}gpj.exe","fails":true}',
   ]);
-  const edges = await page.$$eval("nav a, .body-start", (all) =>
+  const edges = await page.$$eval(".top nav a, .tabs [aria-current], .body-start", (all) =>
     all.map((one) => one.getBoundingClientRect().right),
   );
   expect(Math.max(...edges)).toBeLessThanOrEqual(await page.evaluate(() => document.body.clientWidth));
