@@ -236,6 +236,7 @@ describe("the walls", () => {
     "src/define/json_losses.ts",
     "src/job/error_groups.ts",
     "src/job/list/types.ts",
+    "src/job/past_attempts.ts",
     "src/job/status.ts",
     "src/job/streams/parts.ts",
     "src/root_cause.ts",
