@@ -6,9 +6,8 @@
 
 import type { ConsumerInfo } from "nats.ws";
 import type { ClearedState, JobState, PeekedJob, PeekOptions, QueueOverview } from "../../../src/broker.ts";
-import { searchFor } from "../../kit/core.ts";
+import { allEnded, searchFor } from "../../kit/core.ts";
 import { overdueOf } from "../../kit/overdue.ts";
-import { allEnded } from "../connection/batched_requests.ts";
 import { JetStreamApi, type StoredMessage } from "../connection/jetstream_api.ts";
 import type { NatsSession } from "../connection/session.ts";
 import { sleepFor } from "../connection/sleep.ts";

@@ -5,9 +5,9 @@
  */
 
 import { MEMBER_HEADER, type MovedBatch, type MovedJob } from "../../../src/broker.ts";
-import { byteLength, hashOf } from "../../kit/core.ts";
+import { allEnded, byteLength, hashOf } from "../../kit/core.ts";
 import { levelOf } from "../../kit/levels.ts";
-import { allEnded, publishMessage } from "../connection/batched_requests.ts";
+import { publishMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { type MoveDestination, withFailures } from "../delivery/destination.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";

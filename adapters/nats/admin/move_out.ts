@@ -8,9 +8,8 @@
  */
 
 import type { BrokerQueue, Delivery, MovedBatch, MovedJob } from "../../../src/broker.ts";
-import { byteLength } from "../../kit/core.ts";
+import { allEnded, byteLength } from "../../kit/core.ts";
 import { MAX_MOVED_BYTES } from "../../kit/offers.ts";
-import { allEnded } from "../connection/batched_requests.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { MOVE_LEASE } from "../delivery/claim.ts";
 import { freeIds } from "../ids/freed_ids.ts";

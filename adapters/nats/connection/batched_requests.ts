@@ -7,8 +7,6 @@
 import { type PubAck, type Publication, tryPublish } from "../streams/publish.ts";
 import type { JetStreamApi, MessageQuery, StoredMessage } from "./jetstream_api.ts";
 
-export { allEnded } from "../../kit/core.ts";
-
 /** The server cuts a connection that has more than 64 MB to receive, and a message can have 1 MB. */
 export const MAX_READS = 40;
 const MAX_OTHERS = 1_000;

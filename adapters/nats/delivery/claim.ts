@@ -5,9 +5,8 @@
  */
 
 import type { ClaimReply, ClaimRequest } from "../../../src/broker.ts";
-import { Chained } from "../../kit/core.ts";
+import { allEnded, Chained } from "../../kit/core.ts";
 import { LEVELS, type PerLevel, shareOut } from "../../kit/levels.ts";
-import { allEnded } from "../connection/batched_requests.ts";
 import { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsSession } from "../connection/session.ts";
 import { sleepFor } from "../connection/sleep.ts";

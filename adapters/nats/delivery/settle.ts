@@ -12,8 +12,7 @@
  */
 
 import type { Save, Settlement, SettleResult, Verdict } from "../../../src/broker.ts";
-import { asError, BrokerError } from "../../kit/core.ts";
-import { allEnded } from "../connection/batched_requests.ts";
+import { allEnded, asError, BrokerError } from "../../kit/core.ts";
 import { JetStreamApi, JetStreamError, StreamGoneError } from "../connection/jetstream_api.ts";
 import type { NatsSession } from "../connection/session.ts";
 import { sleepFor } from "../connection/sleep.ts";

@@ -8,9 +8,8 @@
  */
 
 import type { Enqueued, NewJob } from "../../../src/broker.ts";
-import { BrokerError, byteLength, TooLargeError } from "../../kit/core.ts";
+import { allEnded, BrokerError, byteLength, TooLargeError } from "../../kit/core.ts";
 import { levelOf } from "../../kit/levels.ts";
-import { allEnded } from "../connection/batched_requests.ts";
 import { JetStreamApi, StreamGoneError } from "../connection/jetstream_api.ts";
 import type { HeadroomGuard } from "../full/headroom.ts";
 import { freedMessageId, hasFreedIds } from "../ids/freed_ids.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { allEnded } from "../connection/batched_requests.ts";
+import { allEnded } from "../../kit/core.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { Location } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";

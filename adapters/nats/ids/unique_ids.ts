@@ -11,7 +11,7 @@
  */
 
 import type { NewJob } from "../../../src/broker.ts";
-import { allEnded } from "../connection/batched_requests.ts";
+import { allEnded } from "../../kit/core.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { Identity } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";

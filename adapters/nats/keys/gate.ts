@@ -8,10 +8,9 @@
  * @module
  */
 import type { KeyRules, Rate } from "../../../src/broker.ts";
-import { ignoreRejection } from "../../kit/core.ts";
+import { allEnded, ignoreRejection } from "../../kit/core.ts";
 import { isUrgent } from "../../kit/messages.ts";
 import { nextOfKeyAt } from "../../kit/rate.ts";
-import { allEnded } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { needsGate } from "../limits/ledger.ts";
 import { identifyDelivered } from "../messages/identity.ts";

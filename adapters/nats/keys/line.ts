@@ -3,15 +3,11 @@
  *
  * @module
  */
+
+import { allEnded } from "../../kit/core.ts";
 import { levelOf } from "../../kit/levels.ts";
 import { isUrgent } from "../../kit/messages.ts";
-import {
-  allEnded,
-  getMessage,
-  MAX_READS,
-  publishMessage,
-  removeMessage,
-} from "../connection/batched_requests.ts";
+import { getMessage, MAX_READS, publishMessage, removeMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { PACED, parseLater } from "../delayed/subjects.ts";
 import { needsGate } from "../limits/ledger.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { allEnded } from "../connection/batched_requests.ts";
+import { allEnded } from "../../kit/core.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { fromToken } from "../streams/names.ts";
 import { KEY } from "./stored_turn.ts";

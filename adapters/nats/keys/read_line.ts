@@ -4,7 +4,9 @@
  *
  * @module
  */
-import { allEnded, getMessage, MAX_READS } from "../connection/batched_requests.ts";
+
+import { allEnded } from "../../kit/core.ts";
+import { getMessage, MAX_READS } from "../connection/batched_requests.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { lineTail, type QueueNames } from "../streams/names.ts";
 

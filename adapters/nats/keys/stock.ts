@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { allEnded } from "../connection/batched_requests.ts";
+import { allEnded } from "../../kit/core.ts";
 import type { NatsClaim } from "../delivery/claim.ts";
 import type { Consumer } from "../delivery/consumers.ts";
 import type { PulledJob } from "../messages/pulled_job.ts";

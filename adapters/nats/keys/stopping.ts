@@ -4,7 +4,9 @@
  *
  * @module
  */
-import { allEnded, getMessage } from "../connection/batched_requests.ts";
+
+import { allEnded } from "../../kit/core.ts";
+import { getMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { JobRecord } from "../tracking/record.ts";

@@ -19,9 +19,9 @@
  */
 
 import type { KeyRules } from "../../../src/broker.ts";
-import { BrokerError, fullJitter } from "../../kit/core.ts";
+import { allEnded, BrokerError, fullJitter } from "../../kit/core.ts";
 import { isUrgent } from "../../kit/messages.ts";
-import { allEnded, batched, getMessage, MAX_READS } from "../connection/batched_requests.ts";
+import { batched, getMessage, MAX_READS } from "../connection/batched_requests.ts";
 import { JetStreamApi, type StoredMessage } from "../connection/jetstream_api.ts";
 import { sleepFor } from "../connection/sleep.ts";
 import { StreamFullError } from "../full/refusal.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { QueueRecord } from "../../../src/broker.ts";
-import { allEnded } from "../connection/batched_requests.ts";
+import { allEnded } from "../../kit/core.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry, StateStore } from "../state/store.ts";

@@ -8,7 +8,8 @@
  * @module
  */
 import type { ConsumerInfo } from "nats.ws";
-import { allEnded, getMessage } from "../connection/batched_requests.ts";
+import { allEnded } from "../../kit/core.ts";
+import { getMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import type { Consumer } from "../delivery/consumers.ts";
 import type { HeldDelivery } from "../delivery/leases.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { JobState } from "../../../src/broker.ts";
-import { allEnded } from "../connection/batched_requests.ts";
+import { allEnded } from "../../kit/core.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { isNearlyFull } from "../full/headroom.ts";
 import { StreamFullError } from "../full/refusal.ts";

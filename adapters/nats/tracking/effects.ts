@@ -4,9 +4,9 @@
  * @module
  */
 import { AFTER_HEADER, type FollowUp, type NewGroup } from "../../../src/broker.ts";
-import { fromSavedFollowUp, NO_MEMBERS, toSavedFollowUp, withHeader } from "../../kit/core.ts";
+import { allEnded, fromSavedFollowUp, NO_MEMBERS, toSavedFollowUp, withHeader } from "../../kit/core.ts";
 import type { SentMessage } from "../../kit/messages.ts";
-import { allEnded, batched } from "../connection/batched_requests.ts";
+import { batched } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { PartlyStoredError } from "../enqueue/enqueue.ts";
 import type { NatsQueueState } from "../queue_state.ts";

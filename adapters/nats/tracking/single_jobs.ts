@@ -5,11 +5,10 @@
  */
 
 import type { FindOptions, JobState, PeekedJob, Signal, SignalResult } from "../../../src/broker.ts";
-import { ALL_STATES, isUnfinished, NotSupportedError } from "../../kit/core.ts";
+import { ALL_STATES, allEnded, isUnfinished, NotSupportedError } from "../../kit/core.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
 import { peeked, withRecord } from "../admin/peek.ts";
-import { allEnded } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { originalLocationOf } from "../delivery/destination.ts";
 import { freeIds, type Removed } from "../ids/freed_ids.ts";

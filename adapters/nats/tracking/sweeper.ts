@@ -8,7 +8,7 @@
  * @module
  */
 
-import { allEnded } from "../connection/batched_requests.ts";
+import { allEnded } from "../../kit/core.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { UNIQUE, type UniqueIds } from "../ids/unique_ids.ts";
 import { LAST_START, sweepLastStart } from "../keys/last_start.ts";
