@@ -57,8 +57,8 @@ export async function findJobs(target: ControlTarget, state: JobState, query: Jo
       ? firstJobs(target, state, { key, limit: most, withBodies: bodies })
       : peekJobs(queue.peek.bind(queue), state, most, { ...peekedBodies(bodies), search: text, newestFirst });
 
-  const needsErrors = error !== undefined || (state === "delayed" && search !== "");
-  if (!needsErrors) {
+  const needsDepth = error !== undefined || (search !== "" && (state === "delayed" || key !== undefined));
+  if (!needsDepth) {
     const read = await peek(limit, withBodies, search);
     return { jobs: read.filter(fits), read };
   }

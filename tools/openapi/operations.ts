@@ -351,7 +351,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary:
       "Returns the jobs that are `ready`, `delayed`, `running` (or `held`), `failed` (or `dead`) or `done`",
     description:
-      "`search` looks in ids, keys and errors, and ignores case. `error` selects a group of `problems`. `newest` puts the newest dead letters first. Instead of these three, you can pass `key` for the jobs of exactly that key, and `cursor` for pages. Send an empty `cursor` first, and then the one from each response.",
+      "`search` looks in ids, keys and errors, and ignores case. `error` selects a group of `problems`. `key` selects the jobs of exactly that key. Without it, `newest` puts the newest dead letters first. For pages, use no other filter than `key`. Send an empty `cursor` first, and then the one from each response.",
     parameters: PEEK_PARAMETERS,
     responses: { 200: response.JOBS },
     errors: ["too-large", "not-supported"],

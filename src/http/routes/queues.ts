@@ -131,15 +131,29 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     const target = await registry.target(c.req.param("queue") ?? "");
     const { queue } = target;
     const withBodies = allowedBodies(c, bodies, bodyStart);
-    if ((key ?? cursor) !== undefined) {
-      if (search !== "" || error !== undefined || newest === "true")
-        throw new Refusal(400, "invalid-option", "Use key and cursor, or search, error and newest");
+    const [isSearch, newestFirst] = [search !== "" || error !== undefined, newest === "true"];
+    const isPage = cursor !== undefined || (key !== undefined && !isSearch);
+    if ((isPage && isSearch) || (newestFirst && (key ?? cursor) !== undefined))
+      throw new Refusal(
+        400,
+        "invalid-option",
+        "Use key and cursor without newest, and cursor without search and error",
+      );
+    if (isPage) {
       const page = await listedPage(target, state, { key, cursor, limit, withBodies });
       return c.json({ queue: queue.name, state, ...page });
     }
     supported(queue, "peek", queue.peek);
-    const [newestFirst, isReader] = [newest === "true", accessOf(c) === "read"];
-    const found = await listFound(target, state, { search, error, limit, withBodies, newestFirst, isReader });
+    const isReader = accessOf(c) === "read";
+    const found = await listFound(target, state, {
+      key,
+      search,
+      error,
+      limit,
+      withBodies,
+      newestFirst,
+      isReader,
+    });
     return c.json({ queue: queue.name, state, ...found });
   });
   refuseOtherMethods(routes, peekPath, READ_METHODS);

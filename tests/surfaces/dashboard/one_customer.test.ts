@@ -96,8 +96,8 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await sees(page, "Only key");
     expect(await accessibilityFaults(page)).toEqual([]);
     await follow(page, "key=acme");
-    await sees(page, "Only jobs with the key “acme”");
-    await retryNow(page, "with the key “acme”", COUNT);
+    await sees(page, "Only jobs with the key “acme” and the error");
+    await retryNow(page, "with the key “acme” and the error", COUNT);
     expect(await app.attempts(app.mails)).toEqual(Array(COUNT).fill("acme"));
 
     await page.type("main input[type=search]", "returned 503");
@@ -128,7 +128,7 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await group("4 retryingruns › call");
     await follow(page, "key=acme");
     await page.waitForFunction(() => document.querySelector("input[name=Key]").value === "acme");
-    await retryNow(page, "with the key “acme”", 4);
+    await retryNow(page, "with the key “acme” and the step “call”", 4);
     expect(await app.attempts(app.runs)).toEqual(Array(4).fill("acme"));
 
     await group("2 failedmailsPermanentError: ");
@@ -139,6 +139,27 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     expect(faults).toEqual([]);
   }, 300_000);
 });
+
+test("a key narrows a group or a search, and a question says that it covers several keys", async () => {
+  await using app = await outage("Redis", (_, n) => (n < 3 ? "Receiver is down" : "Payload refused"));
+  await app.fail(app.mails, 5);
+  const { page, faults } = await app.open(1280);
+  await click(page, "6 retrying");
+  await follow(page, "key=acme");
+  await sees(page, "Only jobs with the key “acme” and the error “Receiver is down”");
+  await retryNow(page, "with the key “acme” and the error", 3);
+  expect(await app.attempts(app.mails)).toEqual(Array(3).fill("acme"));
+
+  await page.type("main input[type=search]", "refused");
+  await sees(page, "Only key acme-eu");
+  await click(page, "Delete all found");
+  await sees(page, "with “refused”, of 2 different keys,", "dialog");
+  await page.keyboard.press("Escape");
+  await follow(page, "key=acme-eu");
+  await sees(page, "Only jobs with “refused” and the key “acme-eu”");
+  await retryNow(page, "the key “acme-eu”", 2);
+  expect([await app.attempts(app.mails), faults]).toEqual([["acme-eu", "acme-eu"], []]);
+}, 300_000);
 
 test.each([360, 1280])(
   "at %d pixels, no button that deletes ever stands where a harmless one does",

@@ -155,8 +155,8 @@ function retryAll(queue: string, filter: RetryFilter): void {
     text: (
       <p>
         Each job and step <strong>{about}</strong>
-        {filter.search && " in its id, key or error"} that waits for a retry becomes ready, and uses its next
-        attempt. So first make sure that the cause is fixed. Limits still apply.{" "}
+        {filter.search && !filter.key && " in its id, key or error"} that waits for a retry becomes ready, and
+        uses its next attempt. So first make sure that the cause is fixed. Limits still apply.{" "}
         {about ? "All other jobs" : "Delayed jobs and sleeping runs"} keep their times.
       </p>
     ),
@@ -305,7 +305,10 @@ export async function changeFound(
     const { jobs, isPartial } = await call<JobListing>("GET", path);
     if (jobs.length === 0) throw new Error("No job fits the search any more.");
     const rest = jobs.length === MAX_FOUND || isPartial ? " (there may be more, for the next time)" : "";
-    change({ queue, state, ids: jobs.map(({ id }) => id), about: filterText(filter) + rest });
+    // A search for `acme` also finds `acme-eu`.
+    const keys = new Set(jobs.flatMap(({ key }) => key ?? [])).size;
+    const about = `${filterText(filter)}${keys > 1 ? `, of ${keys} different keys,` : ""}${rest}`;
+    change({ queue, state, ids: jobs.map(({ id }) => id), about });
   } catch (error) {
     await act(() => Promise.reject(error));
   }

@@ -9,10 +9,10 @@ import { queuePath } from "./api.ts";
 import { clock, visible, withoutName } from "./format.ts";
 import { queryOf } from "./route.ts";
 
-/** Returns the filter in an address. It has at most one field. */
+/** Returns the filter in an address. */
 export function jobFilterOf(query: URLSearchParams): JobFilter {
-  const name = ["key", "error", "search"].find((one) => query.get(one));
-  return name === undefined ? {} : { [name]: query.get(name) };
+  const given = ["key", "error", "search"].filter((name) => query.get(name));
+  return Object.fromEntries(given.map((name) => [name, query.get(name)]));
 }
 
 export function jobsPath(

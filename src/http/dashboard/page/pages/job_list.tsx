@@ -69,7 +69,7 @@ export function JobList({ queue, state, filter, total, onJobs }: JobListProps): 
   const { data, error } = usePolled<JobListing>(
     jobsPath(queue, state, filter, limit, useCanChange()),
     // A search of errors may read thousands of jobs.
-    hasErrors && !isAll && key === undefined ? FAILURES_POLL_MS : undefined,
+    hasErrors && (search || filter.error) ? FAILURES_POLL_MS : undefined,
   );
   const jobs = data?.jobs;
   useEffect(() => onJobs(jobs ?? []), [jobs]);
@@ -81,7 +81,7 @@ export function JobList({ queue, state, filter, total, onJobs }: JobListProps): 
         value={search}
         onChange={(text) => replaceSearch(["queues", queue, state], text)}
       />
-      {!isAll && search === "" && (
+      {(key ?? filter.error) !== undefined && (
         <p class="intro">
           Only jobs {filterText(filter)}. <a href={linkTo(["queues", queue, state])}>Show all</a>
         </p>

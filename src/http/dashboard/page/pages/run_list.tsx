@@ -68,7 +68,7 @@ export function RunsPage({ query, queues }: RunsPageProps): JSX.Element {
               : "No workflow has a run yet."}
         </p>
       )}
-      <RunList runs={data?.runs ?? []} />
+      <RunList runs={data?.runs ?? []} filter={filter} />
       <p class="pages">
         {cursor && <a href={linkToRuns(filter)}>Newest runs</a>}
         {data?.cursor && (
@@ -130,7 +130,13 @@ function Failures({ filter, pages }: FailuresProps) {
   );
 }
 
-export function RunList({ runs }: { readonly runs: readonly ListedRun[] }): JSX.Element {
+interface RunListProps {
+  readonly runs: readonly ListedRun[];
+  /** The filter that has found them. A click on a key narrows it. */
+  readonly filter?: RunFilter;
+}
+
+export function RunList({ runs, filter }: RunListProps): JSX.Element {
   return (
     <ul class="runs">
       {runs.map(({ queue, id, state, enqueuedAt, changedAt, tags, key, step, error, notUndone }) => (
@@ -151,7 +157,7 @@ export function RunList({ runs }: { readonly runs: readonly ListedRun[] }): JSX.
           <p>
             {key !== undefined && (
               <span class="tags">
-                <a href={linkToRuns({ queue, state, key })}>key {visible(key)}</a>
+                <a href={linkToRuns({ queue, state, ...filter, key })}>key {visible(key)}</a>
               </span>
             )}{" "}
             <Tags tags={tags} />

@@ -42,7 +42,7 @@ export function KeyLinks({ queue, state, filter, jobs, hasMore }: KeyLinksProps)
     <ul class="causes" aria-label={`Keys in ${queue}`}>
       {offered.map((key) => (
         <li key={key}>
-          <a href={linkTo(["queues", queue, state], { key })}>
+          <a href={linkTo(["queues", queue, state], key === search ? { key } : { ...filter, key })}>
             Only key <b>{visible(key)}</b>
           </a>
         </li>
