@@ -504,7 +504,7 @@ export interface Overdue {
   readonly jobOverdueMs?: number | undefined;
   /** Set if a record is due. It is the time of the first one. */
   readonly recordOverdueMs?: number | undefined;
-  /** Set if a lease has expired, and no claim has ended it yet. It is the time of the first one. */
+  /** Set if the lease of a held job has expired. It is the time of the first such lease. */
   readonly leaseOverdueMs?: number | undefined;
 }
 

@@ -149,6 +149,12 @@ export class MemoryLeases<J> {
     return next;
   }
 
+  /** Returns when the first lease of a held job expires. A lease may have only cancelled jobs. */
+  firstHeldEnd(): number {
+    const held = this.#live.values().filter(({ jobs }) => jobs.some((job) => job !== undefined));
+    return held.reduce((first, { deadline }) => Math.min(first, deadline), Infinity);
+  }
+
   /** Returns all held jobs. */
   heldJobs(): J[] {
     const jobs: J[] = [];

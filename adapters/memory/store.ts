@@ -268,7 +268,7 @@ export class QueueStore {
 
   overdue(now: number): Overdue {
     const job = this.#ready.size > 0 ? undefined : this.#delayed.peek()?.dueAt;
-    return overdueOf(now, { job, record: this.records.dueAt, lease: this.#leases.next()?.deadline });
+    return overdueOf(now, { job, record: this.records.dueAt, lease: this.#leases.firstHeldEnd() });
   }
 
   peek(state: JobState, limit: number, { search = "", newestFirst }: PeekOptions, at: Instant): PeekedJob[] {

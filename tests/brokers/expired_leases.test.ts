@@ -48,15 +48,19 @@ describe.each(Object.keys(STORES))("%s", (name) => {
   async function abandoned(queueName) {
     const mails = queue(queueName).handle(() => {});
     const jobs = createJobs({ queues: [mails], broker: store.connect, log() {} });
-    await jobs.enqueue(mails, {}, { id: "a" });
     const broker = store.connect();
-    const port = broker.queue(queueName, SETTINGS);
-    await port.open();
-    await port.claim({ leaseId: "dead", max: 1, waitMs: 0 });
+    async function claim(id, leaseMs) {
+      await jobs.enqueue(mails, {}, { id });
+      const port = broker.queue(queueName, { ...SETTINGS, leaseMs });
+      await port.open();
+      await port.claim({ leaseId: id, max: 1, waitMs: 0 });
+    }
+    await claim("a", 30_000);
     const api = jobs.dashboard({ authorize: () => true });
     return {
       mails,
       jobs,
+      claim,
       report: async () => (await (await api(new Request("http://localhost/v1/queues"))).json()).queues[0],
       [Symbol.asyncDispose]: () => Promise.all([jobs.close(), broker.close()]),
     };
@@ -78,9 +82,10 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     expect((await app.report()).diagnosis).toBeUndefined();
   });
 
-  test("a cancelled job is no overdue work", async () => {
+  test("a cancelled job is no overdue work, also beside a long job", async () => {
     await using app = await abandoned("cancelled");
     await app.jobs.cancel(app.mails, "a");
+    await app.claim("long", 60 * MINUTE);
     await store.pass(11 * MINUTE);
     expect((await app.report()).diagnosis).toBeUndefined();
   });

@@ -13,7 +13,7 @@ const DIGESTS: Readonly<Record<number, string>> = {
   7: "c4823998602991c112c9144abe1c2ed7214a61f763e6cffc15bd9d46855aa915",
   8: "673939a338e4feb41016b32a26a0bc41848a2e397f887c5edbf72c3b0f0fad96",
   9: "4c83e566306b39fcbc0ab83d179ae81658e1c28ad4d167a0af92f53d277ede08",
-  10: "e0daa8a59d9dd93314ad5859ed02e72508e46490b00abb126d088255fddfa25f",
+  10: "bd24138a56aca6389c2f0c17da034105cfb6b1ea6124e6a2273ab4baad20b472",
 };
 
 test("the SQL does not change without a new version", () => {

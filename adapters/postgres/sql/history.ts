@@ -42,7 +42,8 @@ begin
       where queue = _queue.n and state = 'delayed' and due_at <= _now
         and not exists (select from eddy.jobs where queue = _queue.n and state = 'ready')),
     'recordOverdueMs', (select _now - min(due_at) from eddy.records where queue = _queue.n and due_at <= _now),
-    'leaseOverdueMs', (select _now - min(until) from eddy.leases where ${OPEN_LEASES} and until <= _now)
+    'leaseOverdueMs', (select _now - min(until) from eddy.leases l where ${OPEN_LEASES} and until <= _now
+      and exists (select from eddy.jobs where place = any (l.places) and lease = l.n and state = 'held'))
   ));
 end $$;
 `;

@@ -5,9 +5,12 @@ import type { SqlRow } from "../connection/driver.ts";
 import { heldRows, waitingRows } from "../delivery/leases.ts";
 import { withAppended } from "../tables/appends.ts";
 import { recordsDueAt } from "../tables/records.ts";
-import { peekedOf, wantedOf } from "../tables/rows.ts";
+import { peekedOf, seqsOf, wantedOf } from "../tables/rows.ts";
 import type { Tables } from "../tables/statements.ts";
 import type { FoundRow } from "./find.ts";
+
+/** An overview reads this many expired leases. */
+const MAX_EXPIRED = 100;
 
 /**
  * Counts the jobs of a queue. A delayed job that is due counts as ready, and so does one that waits for
@@ -37,7 +40,9 @@ export function sizesOf({ sql, queue, state }: Tables, now: number): QueueSizes 
 export function overdueIn(tables: Tables, { ready, held }: QueueSizes, now: number): Overdue {
   const { sql, queue } = tables;
   const delayed = ready > 0 && !sql.nextReady.get(queue, 1) ? sql.nextDue.get(queue) : undefined;
-  const lease = held > 0 ? sql.nextEnd.get(queue) : undefined;
+  // A lease may have only cancelled jobs.
+  const expired = held > 0 ? sql.runOut.all(queue, now, MAX_EXPIRED) : [];
+  const lease = expired.find((row) => seqsOf(row.held)?.length);
   return overdueOf(now, {
     job: delayed && Number(delayed.due_at),
     record: recordsDueAt(tables),

@@ -12,7 +12,7 @@ import { exactDuration, timeSpan } from "../../util/duration_text.ts";
 import { type LastDrain, NOTE_EVERY_MS } from "../drain/last_drain.ts";
 import { objectsOption } from "../drain/objects_option.ts";
 import { lastDrainWords } from "../drain/report_words.ts";
-import { expiredFor, LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";
+import { LATE_MS, type QueueReading, undrainedFor } from "../history/activity.ts";
 
 /** With one of these causes, the app can run no job. */
 export const FAULTS = ["options-refused", "worker-stopped", "broker-failed", "drain-failed"] as const;
@@ -86,22 +86,19 @@ const BUDGET_FIXES: Readonly<Partial<Record<DrainEnd, string>>> = {
 
 /** Returns undefined if nothing is wrong. */
 export function diagnose(facts: QueueFacts, now: number): QueueDiagnosis | undefined {
-  const { sizes, lastAt, jobOverdueMs } = facts;
+  const { sizes, lastAt, jobOverdueMs, leaseOverdueMs = 0 } = facts;
   const undrainedMs = sizes && lastAt !== undefined ? undrainedFor(sizes, facts, lastAt, now) : undefined;
   // A queue without a handler may be another app's. It matters here only if nothing takes its jobs.
   const hasHandler = facts.concurrency !== 0;
   const fault = hasHandler ? faultOf(facts, undrainedMs, now) : undefined;
   if (fault !== undefined || sizes === null) return fault;
   if (facts.full) return { cause: "full", ...facts.full };
-  const expiredMs = expiredFor(sizes, facts);
-  const lateMs = Math.max(
-    sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt),
-    expiredMs,
-  );
+  const jobMs = sizes.oldestAt === undefined ? 0 : (jobOverdueMs ?? now - sizes.oldestAt);
+  const lateMs = Math.max(jobMs, leaseOverdueMs);
   if (lateMs < LATE_MS && undrainedMs === undefined) return undefined;
   const isNeglected = lastAt === undefined ? sizes.held === 0 && !sizes.paused : undrainedMs !== undefined;
   if (!hasHandler && !isNeglected) return undefined;
-  const other = expiredMs < LATE_MS ? "A schedule is due" : "A running job's lease has expired";
+  const other = leaseOverdueMs < LATE_MS ? "A schedule is due" : "A running job's lease has expired";
   const work = sizes.ready === 0 ? other : `${counted(sizes.ready, "job")} ready`;
   const delay =
     undrainedMs === undefined ? `${timeSpan(lateMs)} behind` : `not drained for ${timeSpan(undrainedMs)}`;

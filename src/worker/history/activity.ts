@@ -143,11 +143,6 @@ export function averageOf(sum: number, count: number): number | null {
   return count === 0 ? null : Math.round((sum / count) * 100) / 100;
 }
 
-/** Returns for how long a job has waited since its lease expired. A cancelled job's lease does not count. */
-export function expiredFor({ held }: QueueSizes, { leaseOverdueMs = 0 }: Overdue): number {
-  return held > 0 ? leaseOverdueMs : 0;
-}
-
 /** Returns for how long work has waited without a worker or a drain. Undefined if it is not late. */
 export function undrainedFor(
   sizes: QueueSizes,
@@ -159,7 +154,7 @@ export function undrainedFor(
   // Held jobs prove nothing, because their worker may have crashed. Without any, keys wait for a due time.
   const hasJob = oldestAt !== undefined && (ready !== waiting || held > 0);
   const jobMs = hasJob ? (overdue.jobOverdueMs ?? wallNow - oldestAt) : 0;
-  const dueMs = Math.max(jobMs, expiredFor(sizes, overdue), overdue.recordOverdueMs ?? 0);
+  const dueMs = Math.max(jobMs, overdue.leaseOverdueMs ?? 0, overdue.recordOverdueMs ?? 0);
   const ms = Math.round(Math.min(dueMs, wallNow - lastAt));
   const isRateFree = wallNow - lastAt >= LATE_MS + (rules?.rate?.perMs ?? 0);
   return !paused && isRateFree && ms >= LATE_MS ? ms : undefined;

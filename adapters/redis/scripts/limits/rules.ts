@@ -64,15 +64,17 @@ local function most_of(q, line)
   return (line.most or q.most) + (q.full and not q.ordered and aside_in(q).by_key[line.key] or 0)
 end
 
---- Returns the number of held jobs, and when the first lease expires.
+--- Returns the number of held jobs, and when the first lease with one expires.
 local function count_held(with_stopping)
-  local held, leases = 0, call('ZRANGE', LEASES, 0, -1, 'WITHSCORES')
+  local leases = call('ZRANGE', LEASES, 0, -1, 'WITHSCORES')
+  local held, first_end = 0, nil
   for n = 1, #leases, 2 do
     local id = leases[n]
     held = held + (tonumber(try('LINDEX', lease_key(id), 0)) or 0)
+    if held > 0 then first_end = first_end or leases[n + 1] end
     if with_stopping then held = held + #stopping_in(state, id) end
   end
-  return held, leases[2]
+  return held, first_end
 end
 
 local function save_held(q, held)
