@@ -19,7 +19,7 @@ export function forOneKey<Methods extends ProducerMethods>(partition: Methods, k
       );
     if (covers === "matches" && !args.some(isFilter))
       throw new InvalidOptionError(
-        `jobs.for(key) does not select one customer's runs, so ${name} would cover other customers too. Add the filter key or tag, or loop over jobs.partitions`,
+        `jobs.for(key) does not select one customer's runs, so ${name} would cover other customers too. Add the filter ${name === "retryNow" ? "key" : "key or tag"}, or loop over jobs.partitions`,
       );
     const result: unknown = await Reflect.apply(partition[name], partition, args);
     return covers === "keys" ? (result as { key: string }[]).filter((one) => one.key === key) : result;
