@@ -26,6 +26,7 @@ import { type GroupTies, shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { tagsOf } from "../job/list/entries.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
+import { MAX_EARLIER_LENGTH } from "../job/past_attempts.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders, triedOf, withoutTries } from "../job/saved.ts";
 import type { JournalEntry } from "../job/saved_run.ts";
 import { type Find, newest } from "../job/shared_ids.ts";
@@ -73,7 +74,7 @@ export interface JobDetails
   readonly queue: string;
   /** Why the last attempt failed. Unset if the job is done. */
   readonly failure?: JobFailure | undefined;
-  /** Why about ten attempts before it failed, oldest first, without stacks. Unset if there were none. */
+  /** Why about ten attempts before it failed, oldest first, usually without stacks. Unset if there were none. */
   readonly failures?: readonly JobFailure[];
   /** The milliseconds from a dead letter's first attempt to the end of its last, if it used up several. */
   readonly triedMs?: number | undefined;
@@ -317,6 +318,11 @@ export async function wholeDetailsOf(
   };
 }
 
+/** Compares only the beginnings, because a broker may cut a dead letter's error. */
+function isSameError(failure: JobFailure | undefined, error: string): boolean {
+  return failure?.message.slice(0, MAX_EARLIER_LENGTH) === error.slice(0, MAX_EARLIER_LENGTH);
+}
+
 /** Returns a job with what its handler saved, but a run only with its status. */
 export function detailsOf(queue: string, job: PeekedJob, use: ValueUse = "shown"): JobDetails {
   const { error, result, saved, signals: _, ...rest } = withShownIds(job);
@@ -327,16 +333,15 @@ export function detailsOf(queue: string, job: PeekedJob, use: ValueUse = "shown"
   const failure =
     run && fields.status !== "failed" ? undefined : fields.failure && withoutTries(fields.failure);
   // The engine knows why a job is dead, even if its last attempt saved nothing, as after a crash.
-  const isOlder =
-    job.state === "dead" && !run && failure?.attempt !== job.attempts && failure?.message !== error;
+  const isOlder = job.state === "dead" && !run && error !== undefined && !isSameError(failure, error);
   const known =
     (isOlder ? undefined : failure) ??
-    (error === undefined ? failure : { message: error, attempt: job.attempts, at: job.diedAt ?? 0 });
+    (error === undefined ? undefined : { message: error, attempt: job.attempts, at: job.diedAt ?? 0 });
   const isDone = job.state === "done";
-  const failures =
-    failure && (isDone || known !== failure)
-      ? [...earlier, { attempt: failure.attempt, at: failure.at, message: failure.message }]
-      : earlier;
+  let failures = earlier;
+  if (failure && isOlder) failures = [...earlier, failure];
+  if (failure && isDone)
+    failures = [...earlier, { attempt: failure.attempt, at: failure.at, message: failure.message }];
   return {
     ...rest,
     ...triedOf(job),

@@ -154,10 +154,10 @@ function withOwnWork(
   }
   if (!state.can.save) return verdict;
   const error = errorOf(outcome);
-  if (error !== undefined && verdict.kind !== "release") {
+  if ((error !== undefined || outcome.kind === "threw") && verdict.kind !== "release") {
     const { attempt } = job;
     const at = platform.wallNow();
-    job.work.setFailure({ message: verdict.error ?? "", stack: stackOf(error), attempt, at });
+    job.work.setFailure({ message: verdict.error ?? "", stack: error && stackOf(error), attempt, at });
   }
   if (verdict.kind === "retry" && !verdict.isFree && job.attempt === 1 && !context.isWorkflow)
     job.work.setTriedSince(Math.round(platform.wallNow() - ranMs));

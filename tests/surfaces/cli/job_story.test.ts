@@ -105,6 +105,8 @@ const SCRIPTS = Object.entries({
   "A dead": ["attempt 1: A", "attempt 2: given up"],
   "A B C redrive done": ["attempt 1: A", "attempt 2: B", "attempt 3: C"],
   "A A A redrive crash done": ["attempts 1 to 3, 3 times: A", "attempt 1: ?"],
+  "A A A redrive retry retry dead": ["attempts 1 to 3, 3 times: A", "attempt 3: given up"],
+  "string done": ["attempt 1: no Error"],
   "A A crash": [
     "attempts 1, 2, 2 times: A",
     "attempt 3: The worker vanished during attempt 3 of 3; no attempt is left",
@@ -145,6 +147,7 @@ describe.each(["sqlite", "redis", "nats"])("attempts on %s", (name) => {
         if (act === "look") running = await jobs.find(work, "a");
         else if (act === "free" || act === "retry") job.retry({ free: act === "free", delay: backoff() });
         else if (act === "dead") job.deadLetter("given up");
+        else if (act === "string") await Promise.reject("no Error");
         else if (act !== "done") throw new Error(act);
       },
       // On NATS, the last worker's lease holds for all.
@@ -169,6 +172,9 @@ describe.each(["sqlite", "redis", "nats"])("attempts on %s", (name) => {
       if (label !== "failure") return [];
       return `${title.replace(/, (last )?(in \S+|\S+ ago)$/, "")}: ${error.replace("Error: ", "")}`;
     });
+    // A dead letter keeps the stack of its last thrown error.
+    if (script === "A dead")
+      expect(job.failures).toMatchObject([{ stack: expect.stringContaining("job_story") }]);
     // NATS tells only the worker how often it has delivered a message. So the row comes later.
     expect(rows).toEqual(name === "nats" && script === "crash look" ? [] : expected);
   });
