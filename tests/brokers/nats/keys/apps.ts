@@ -19,8 +19,8 @@ export async function insist<T>(call: () => Promise<T>): Promise<T> {
     try {
       return await call();
     } catch (error) {
-      // The error may be of an earlier release.
-      if (!(error instanceof Error && "verb" in error) || left === 0) throw error;
+      // The error may be of an earlier release. An enqueue has the broker's error as its cause.
+      if (![error, error?.cause].some((one) => one?.verb) || left === 0) throw error;
       await Bun.sleep(50);
     }
   }
