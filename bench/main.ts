@@ -10,8 +10,7 @@ import type { Bench, Context, EdgeChoice, Size } from "./support/bench.ts";
 import { help, readCommandLine } from "./support/options.ts";
 import { jsonLine, TABLE_HEAD, tableLine } from "./support/table.ts";
 
-/** A median needs three. */
-const ROUNDS: Readonly<Record<Size, number>> = { full: 3, quick: 3, tiny: 1 };
+const ROUNDS: Readonly<Record<Size, number>> = { full: 5, quick: 5, tiny: 1 };
 
 const print = (text: string) => process.stdout.write(`${text}\n`);
 const aside = (text: string) => process.stderr.write(`${text}\n`);
