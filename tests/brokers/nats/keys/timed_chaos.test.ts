@@ -49,8 +49,11 @@ function idFaults(jobs, windowMs) {
 }
 
 function startsOf({ key, body, sentAt, starts }) {
-  const name = `${key}/${body.serial}`;
-  return starts.map(({ claimedAt, at }) => ({ name, from: Math.max(sentAt, claimedAt), to: at }));
+  return starts.map(({ attempt, pid, claimedAt, at }) => ({
+    name: `${key}/${body.serial} (attempt ${attempt}, process ${pid})`,
+    from: Math.max(sentAt, claimedAt),
+    to: at,
+  }));
 }
 
 function faultsOf(started) {

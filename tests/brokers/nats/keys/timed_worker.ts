@@ -11,7 +11,13 @@ const claimedAt = new Map<string, number>();
 
 async function handle(job) {
   const { serial, takesMs = 20, retryMs, isDead } = job.body;
-  note({ kind: "start", serial, claimedAt: claimedAt.get(job.leaseId) });
+  note({
+    kind: "start",
+    serial,
+    attempt: job.attempt,
+    pid: process.pid,
+    claimedAt: claimedAt.get(job.leaseId),
+  });
   await Bun.sleep(job.attempt === 1 ? takesMs : 0);
   if (retryMs !== undefined && job.attempt === 1) return job.retry({ delay: retryMs });
   note({ kind: "end", serial });
