@@ -79,6 +79,9 @@ describe.each(sized(["2f20e1ae", "87c04888"], COMMITS))("the schema of %s", (com
   const openOld = () => opened(new OldBroker({ client: sql }));
 
   beforeAll(async () => {
+    // A connection keeps the plans of dropped functions, so each new schema makes it slower.
+    await sql.end();
+    sql = server.client();
     using release = unpack(commit);
     OldBroker = (await import(join(release.root, "adapters/postgres/mod.ts"))).PostgresBroker;
   });
