@@ -178,10 +178,9 @@ describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", 
 
     test("an upgrade keeps the waiting jobs", async () => {
       await run(`${tools.eddy} enqueue greetings '{"name":"Early"}'`, "other");
-      await run(
-        `sed -i 's/"${VERSION}"/"${NEXT}"/' package.json runtimes/cli/version.ts && ${tools.pack}`,
-        "eddy",
-      );
+      // This Bun does not stand in for Node in the scripts of a pack.
+      const pack = title === "Bun 1.3.0" ? `${tools.pack} --ignore-scripts` : tools.pack;
+      await run(`sed -i 's/"${VERSION}"/"${NEXT}"/' package.json runtimes/cli/version.ts && ${pack}`, "eddy");
       await run(`${tools.upgrade} && rm -rf node_modules eddy-${VERSION}.tgz && ${tools.frozen}`, "other");
       expect(await run(`${tools.eddy} --version`, "other")).toContain(NEXT);
       expect(await run(`${tools.run} drain`, "other")).toContain("Hello, Early!");
