@@ -24,6 +24,6 @@ export function refusalReason(text: string, sent: string): string {
   return words
     .map((word) => (PLAIN.test(word) && !word.match(/[A-Za-z]+|\d+/g)?.some(wasSent) ? word : "…"))
     .join(" ")
-    .replace(/…(?: …)+/g, "…")
+    .replace(/\u2026(?: \u2026)+/g, "…")
     .replace(/\.$/, "");
 }
