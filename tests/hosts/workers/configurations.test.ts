@@ -66,5 +66,13 @@ test("git ignores secrets and wrangler's own files, and the package holds none",
     "monitoring",
     "docs",
     "CHANGELOG.md",
+    // The README links to these.
+    "CONTRIBUTING.md",
+    "src/loop/loop.ts",
+    "src/loop/prefetch.ts",
+    "src/loop/lease_times.ts",
+    "runtimes/platform/README.md",
+    "adapters/redis/mod.ts",
+    "adapters/nats/mod.ts",
   ]);
 });
