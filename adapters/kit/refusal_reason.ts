@@ -8,7 +8,7 @@
 
 const MAX_LENGTH = 300;
 
-/** A word, a name in small letters or a small number, with its punctuation. Unlike an address or a token. */
+/** Matches a word, a lowercase name or a small number, with its punctuation, but no address or token. */
 const PLAIN = /^["'`(]*(?:[A-Z]?[a-z]+(?:[-_./'][a-z]+)*|[A-Z]+|\d{1,4}|-)["'`).,:;!]*$/;
 
 /**

@@ -138,7 +138,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   // --- the end of a drain ---
   /**
-   * What the last claim says about the queue.
+   * The state of the queue, as its last claim found it.
    * - `mayHaveMore`: it brought jobs, or there is a reason to claim again. A queue also begins so.
    * - `empty`: it brought nothing.
    * - `drained`: it brought nothing, and no other claim is due or in flight. Only drains use this, to end.

@@ -28,11 +28,11 @@ import { waitsForRetry } from "./shown_job.ts";
 const LIST_END = 50;
 /** The most jobs whose calls are in flight together. */
 const MAX_AT_ONCE = 50;
-/** What a job is assumed to cost before the first ones have shown it. */
+/** The requests that are planned for each job, until the first group has shown the real cost. */
 const REQUESTS_PER_JOB = 3;
 /** A page ends after this many milliseconds of changes, before a proxy cuts its request. */
 const PAGE_MS = 5_000;
-/** A job that is due within this many milliseconds is left to itself. It could run before its change arrives. */
+/** A job that is due within this many milliseconds stays as it is. It could run before the change. */
 const SOON_MS = 1_000;
 
 const SHARES_ID = "another job has the same id";

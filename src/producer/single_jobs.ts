@@ -74,7 +74,7 @@ export interface JobDetails
   readonly queue: string;
   /** Why the last attempt failed. Unset if the job is done. */
   readonly failure?: JobFailure | undefined;
-  /** Why about ten attempts before it failed, oldest first, usually without stacks. Unset if there were none. */
+  /** About ten earlier failures, oldest first, usually without stacks. Unset if there were none. */
   readonly failures?: readonly JobFailure[];
   /** The milliseconds from a dead letter's first attempt to the end of its last, if it used up several. */
   readonly triedMs?: number | undefined;
