@@ -1,0 +1,67 @@
+/** The server counts a delivery that reached no worker. That one is taken off a job's attempts only once. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { queue } from "../../../../runtimes/app/mod.ts";
+import { natsForFile } from "../../../support/nats_fixture.ts";
+import { DyingClient } from "../../../support/nats_state.ts";
+import { losing } from "../../../support/nats_tap.ts";
+import { until } from "../../../support/until.ts";
+import { appOn, insist } from "./apps.ts";
+
+setDefaultTimeout(60_000);
+
+const nats = natsForFile();
+const FAILURE = { error: { code: 500, err_code: 10051, description: "failed" } };
+
+/** A job misses a delivery, and its worker dies. The next claim cannot read its record, and releases it. */
+async function afterCrashAndRelease(limits) {
+  const attempts = [];
+  const work = queue(nats.name());
+  const options = { limits, lease: "4s", requestTimeoutMs: 1_000 };
+  const client = new DyingClient();
+  const dies = work.handle((job) => {
+    attempts.push(job.attempt);
+    client.writesLeft = 0;
+  }, options);
+  const dying = appOn(nats.connect({ openWebSocket: client.openWebSocket }), dies);
+  let hasJob = false;
+  let reads = 0;
+  // The claim reads the record, and under a rate also the key's last start.
+  const fails = (subject) => hasJob && subject.includes("MSG.GET.EDDY_STATE") && ++reads <= 2;
+  const openWebSocket = (url) => {
+    const socket = losing(fails, FAILURE)(url);
+    socket.addEventListener("message", ({ data }) => {
+      hasJob ||= new TextDecoder().decode(data).includes("$JS.ACK.");
+    });
+    return socket;
+  };
+  const jobs = appOn(nats.connect());
+  const next = appOn(
+    nats.connect({ openWebSocket }),
+    work.handle((job) => void attempts.push(job.attempt), options),
+  );
+  try {
+    await insist(() => dying.drain());
+    const { id } = await jobs.enqueue(work, "once", { key: "a" });
+    const pull = `$JS.API.CONSUMER.MSG.NEXT.EDDY_JOBS_${work.name}.eddy_normal`;
+    const { reply } = await nats.operator.nc.request(pull, "1", { noMux: true, timeout: 10_000 });
+    await nats.operator.publish(reply, "-NAK");
+    await dying.start();
+    await until("the job has started", () => attempts.length > 0);
+    await next.start();
+    await until("the job has run or waits", async () => {
+      return attempts.length > 1 || (await insist(() => jobs.find(work, id)))?.state === "delayed";
+    });
+    expect(reads).toBeGreaterThan(2);
+    return attempts;
+  } finally {
+    await Promise.allSettled([dying.close(), next.close(), jobs.close()]);
+  }
+}
+
+test("the crash still uses an attempt", async () => {
+  expect(await afterCrashAndRelease({ perKey: { running: 1 } })).toEqual([1, 2]);
+});
+
+test("the next attempt waits for the key's rate", async () => {
+  expect(await afterCrashAndRelease({ perKey: { rate: { jobs: 1, per: "1h" } } })).toEqual([1]);
+});
