@@ -1,5 +1,5 @@
-/** The server counts a delivery that reached no worker. That one is taken off a job's attempts only once. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+/** The server's count and timing of deliveries are inexact. A job's record still knows which ones ran it. */
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { queue } from "../../../../runtimes/app/mod.ts";
 import { natsForFile } from "../../../support/nats_fixture.ts";
 import { DyingClient } from "../../../support/nats_state.ts";
@@ -12,8 +12,9 @@ setDefaultTimeout(60_000);
 const nats = natsForFile();
 const FAILURE = { error: { code: 500, err_code: 10051, description: "failed" } };
 
-/** A job misses a delivery, and its worker dies. The next claim cannot read its record, and releases it. */
-async function afterCrashAndRelease(limits) {
+/** A job's worker dies. The next claim cannot read the job's record, and releases it. */
+async function afterCrashAndRelease(mishap, limits) {
+  const isEarly = mishap === "an early return";
   const attempts = [];
   const work = queue(nats.name());
   const options = { limits, lease: "4s", requestTimeoutMs: 1_000 };
@@ -42,11 +43,15 @@ async function afterCrashAndRelease(limits) {
   try {
     await insist(() => dying.drain());
     const { id } = await jobs.enqueue(work, "once", { key: "a" });
-    const pull = `$JS.API.CONSUMER.MSG.NEXT.EDDY_JOBS_${work.name}.eddy_normal`;
-    const { reply } = await nats.operator.nc.request(pull, "1", { noMux: true, timeout: 10_000 });
-    await nats.operator.publish(reply, "-NAK");
+    if (!isEarly) {
+      const pull = `$JS.API.CONSUMER.MSG.NEXT.EDDY_JOBS_${work.name}.eddy_normal`;
+      const { reply } = await nats.operator.nc.request(pull, "1", { noMux: true, timeout: 10_000 });
+      await nats.operator.publish(reply, "-NAK");
+    }
     await dying.start();
-    await until("the job has started", () => attempts.length > 0);
+    await client.survives(new Promise(() => {}));
+    // A restarted server can end a lease early.
+    if (isEarly) await client.expireLease(nats);
     await next.start();
     await until("the job has run or waits", async () => {
       return attempts.length > 1 || (await insist(() => jobs.find(work, id)))?.state === "delayed";
@@ -58,10 +63,12 @@ async function afterCrashAndRelease(limits) {
   }
 }
 
-test("the crash still uses an attempt", async () => {
-  expect(await afterCrashAndRelease({ perKey: { running: 1 } })).toEqual([1, 2]);
-});
+describe.each(["a missed delivery", "an early return"])("after %s", (mishap) => {
+  test("the crash still uses an attempt", async () => {
+    expect(await afterCrashAndRelease(mishap, { perKey: { running: 1 } })).toEqual([1, 2]);
+  });
 
-test("the next attempt waits for the key's rate", async () => {
-  expect(await afterCrashAndRelease({ perKey: { rate: { jobs: 1, per: "1h" } } })).toEqual([1]);
+  test("the next attempt waits for the key's rate", async () => {
+    expect(await afterCrashAndRelease(mishap, { perKey: { rate: { jobs: 1, per: "1h" } } })).toEqual([1]);
+  });
 });
