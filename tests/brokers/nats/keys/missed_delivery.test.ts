@@ -10,6 +10,8 @@ import { appOn, insist } from "./apps.ts";
 setDefaultTimeout(60_000);
 
 const nats = natsForFile();
+/** Enough to hit the job's record. A claim also reads for the key's rate and for a sweep. */
+const FAILED_READS = 6;
 const FAILURE = { error: { code: 500, err_code: 10051, description: "failed" } };
 
 /** A job's worker dies. The next claim cannot read the job's record, and releases it. */
@@ -26,8 +28,7 @@ async function afterCrashAndRelease(mishap, limits) {
   const dying = appOn(nats.connect({ openWebSocket: client.openWebSocket }), dies);
   let hasJob = false;
   let reads = 0;
-  // The claim reads the record, and under a rate also the key's last start.
-  const fails = (subject) => hasJob && subject.includes("MSG.GET.EDDY_STATE") && ++reads <= 2;
+  const fails = (subject) => hasJob && subject.includes("MSG.GET.EDDY_STATE") && ++reads <= FAILED_READS;
   const openWebSocket = (url) => {
     const socket = losing(fails, FAILURE)(url);
     socket.addEventListener("message", ({ data }) => {
@@ -56,7 +57,7 @@ async function afterCrashAndRelease(mishap, limits) {
     await until("the job has run or waits", async () => {
       return attempts.length > 1 || (await insist(() => jobs.find(work, id)))?.state === "delayed";
     });
-    expect(reads).toBeGreaterThan(2);
+    expect(reads).toBeGreaterThan(FAILED_READS);
     return attempts;
   } finally {
     await Promise.allSettled([dying.close(), next.close(), jobs.close()]);
