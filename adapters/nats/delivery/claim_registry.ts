@@ -335,7 +335,7 @@ export class NatsClaims {
   #lease(id: string, deadline: number, messages: readonly PulledJob[], now: number): NatsLease {
     const { clock, leaseMs, leases } = this.#queue;
     for (const message of messages) {
-      // A record counts exactly. The age does not, because a restarted server can end a lease early.
+      // A job's record knows its attempts. Its age can mislead, because a restart can end a lease early.
       if (message.envelope.turn !== undefined || !wasDelivered(message) || clock.isStale(now)) continue;
       const ageMs = clock.latest(now) - storedMs(message.info);
       message.received = receivedDeliveries(message.received, ageMs, leaseMs);
