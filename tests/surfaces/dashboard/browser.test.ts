@@ -394,3 +394,22 @@ test.each(["", "#/queues/reports", "#/queues/hostile/dead", "#/schedules", "#/ap
     expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(390);
   },
 );
+
+test("the page follows a key and a link as soon as it shows", async () => {
+  const { page } = await signedIn("");
+  await page.evaluateOnNewDocument(() => {
+    const observer = new MutationObserver(() => {
+      if (document.querySelector("main#main h1") === null) return;
+      observer.disconnect();
+      document.body.dispatchEvent(new KeyboardEvent("keydown", { key: "/", bubbles: true }));
+      globalThis.focused = document.activeElement.type;
+      history.replaceState(null, "", "#/schedules");
+      dispatchEvent(new Event("hashchange"));
+    });
+    observer.observe(document, { childList: true, subtree: true });
+  });
+  await page.reload();
+  await page.waitForSelector("main#main h1");
+  expect(await page.evaluate(() => globalThis.focused)).toBe("search");
+  await sees(page, "Schedules", "h1");
+});

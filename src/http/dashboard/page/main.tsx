@@ -5,7 +5,7 @@
  */
 
 import { type JSX, render } from "preact";
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type Access, AccessContext, useIsReader } from "./access.ts";
 import { get, hasToken, partitionsOf, setLive, setToken, usePolled } from "./api.ts";
 import { useIsAsleep } from "./attention.ts";
@@ -191,7 +191,8 @@ function Page({ board, route: { path, query }, range, isStale }: PageProps) {
 /** Goes to a queue, or finds runs and jobs. `/` leads here from everywhere. */
 function Finder({ board }: { readonly board: Board | undefined }) {
   const input = useRef<HTMLInputElement>(null);
-  useEffect(() => {
+  // `useEffect` would miss a key until the next frame.
+  useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent) => {
       const isTyping = event.target instanceof HTMLElement && event.target.matches("input, select, textarea");
       if (event.key !== "/" || event.ctrlKey || event.metaKey || event.altKey || isTyping) return;
