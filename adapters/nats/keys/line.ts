@@ -13,7 +13,7 @@ import { PACED, parseLater } from "../delayed/subjects.ts";
 import { needsGate } from "../limits/ledger.ts";
 import { priorityIn, readEnvelope } from "../messages/envelope.ts";
 import { identifyStored, isSameLocation, locationOf } from "../messages/identity.ts";
-import { readyCopy } from "../messages/ready_copy.ts";
+import { readyCopy, storedSubject } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry } from "../state/store.ts";
 import { FEW_SUBJECTS, type StreamContents } from "../streams/contents.ts";
@@ -97,13 +97,15 @@ export async function firstInLine(
 /**
  * Makes a job ready that has got its turn, or delays it for its key's rate. Also takes a job that is delayed
  * for too long. A worker that is faster takes the copy into the record itself.
+ *
+ * @returns until when the job is delayed, or 0.
  */
 export async function leaveLine(
   queue: NatsQueueState,
   api: JetStreamApi,
   { stored, entry, dueAt }: WaitingJob,
   readyRecords: ReadyRecords,
-): Promise<void> {
+): Promise<number> {
   const { names, store, throttle } = queue;
   const identity = identifyStored(names, stored);
   const turn = (identity.turn ?? 0) + 1;
@@ -112,11 +114,9 @@ export async function leaveLine(
   const urgent = passesRate && throttle.ledger.value?.rate !== undefined ? level : undefined;
   const copy = { ...readyCopy(names, stored, { turn, urgent }) };
   if (dueAt) copy.subject = names.subject + queue.laterTail({ dueAt, level }, PACED + stored.sequence, true);
-  const copying = publishMessage(api, copy).then(async ({ sequence, duplicate }) => {
-    // Another client may have chosen another time.
-    if (duplicate && dueAt !== undefined)
-      copy.subject = (await getMessage(api, names.jobs, { seq: sequence }))?.subject ?? copy.subject;
-    return locationOf(names, copy.subject, sequence);
+  const copying = publishMessage(api, copy).then(async (ack) => {
+    copy.subject = await storedSubject(api, copy, ack);
+    return locationOf(names, copy.subject, ack.sequence);
   });
   const writing = copying.then((location) => {
     queue.delayed.remove(stored.subject);
@@ -138,6 +138,7 @@ export async function leaveLine(
   // An urgent job leaves from anywhere in its line.
   if (!(passesRate && (await guardsOthers(queue, api, stored))))
     await removeMessage(api, names.jobs, stored.sequence);
+  return location.dueAt ?? 0;
 }
 
 /** Returns the jobs that have left the lines of these messages, and wait for their key's rate. */

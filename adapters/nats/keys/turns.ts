@@ -134,10 +134,19 @@ export class KeyTurns {
     const chosen = await allEnded(
       byKey.map(([key, own]) => this.#choose(api, key, own, rules, MAX_BYTES / byKey.length)),
     );
+    const choices = new Map(byKey.map(([key], at) => [key, chosen[at] as Choice]));
     // Each key's first job goes before any key's second.
-    const inRounds = chosen.flatMap(({ leaving }) => [...leaving.entries()]).sort(([a], [b]) => a - b);
+    const inRounds = [...choices]
+      .flatMap(([key, { leaving }]) => leaving.map((job, round) => ({ key, job, round })))
+      .sort((a, b) => a.round - b.round);
+    const soon = queue.throttle.now().latest + LONG_DELAY_MS;
+    const delayed = new Set<string>();
     try {
-      await allEnded(inRounds.map(([, job]) => leaveLine(queue, api, job, this.readyRecords)));
+      await allEnded(
+        inRounds.map(async ({ key, job }) => {
+          if ((await leaveLine(queue, api, job, this.readyRecords)) > soon) delayed.add(key);
+        }),
+      );
     } catch (error) {
       if (!(error instanceof StreamFullError)) throw error;
       // The caller's ack must go on, because it makes room.
@@ -145,10 +154,7 @@ export class KeyTurns {
       this.#repairAt = -Infinity;
       return advances.map(() => ({ hasMoved: false, ready: 0, needsAck: true }));
     }
-    const soon = queue.throttle.now().latest + LONG_DELAY_MS;
-    const delayed = byKey.filter((_, at) => chosen[at]?.leaving.some(({ dueAt = 0 }) => dueAt > soon));
-    await allEnded(delayed.map(([key]) => this.advance(api, { key })));
-    const choices = new Map(byKey.map(([key], at) => [key, chosen[at]]));
+    await allEnded([...delayed].map((key) => this.advance(api, { key })));
     return advances.map(({ key }) => {
       const { leaving, ...state } = choices.get(key) as Choice;
       return { ...state, hasMoved: leaving.length > 0 };

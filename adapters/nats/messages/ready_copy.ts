@@ -10,7 +10,7 @@ import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts
 import { parseLater } from "../delayed/subjects.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { CLOCK_TAIL, keyOfLine, levelTail, lineTail, type QueueNames, urgentTail } from "../streams/names.ts";
-import { type Publication, tryPublish } from "../streams/publish.ts";
+import { type PubAck, type Publication, tryPublish } from "../streams/publish.ts";
 import { HEADER, ownHeaders, priorityIn, readEnvelope, savedHeaders, toNats } from "./envelope.ts";
 import { locationOf, uidOf } from "./identity.ts";
 
@@ -54,6 +54,15 @@ export function readyCopy(
       ...ownHeaders(envelope),
     ]),
   };
+}
+
+/** Returns the subject that a copy has. If it was a duplicate, another client may have chosen another time. */
+export async function storedSubject(
+  api: JetStreamApi,
+  { stream, subject }: Publication,
+  { sequence, duplicate }: PubAck,
+): Promise<string> {
+  return (duplicate && (await getMessage(api, stream, { seq: sequence }))?.subject) || subject;
 }
 
 /** Replaces the parked message of a plain job by a ready one. */

@@ -23,7 +23,7 @@ import {
   uidOf,
 } from "../messages/identity.ts";
 import { type PulledJob, rawBodyOf } from "../messages/pulled_job.ts";
-import { readyCopy } from "../messages/ready_copy.ts";
+import { readyCopy, storedSubject } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry } from "../state/store.ts";
 import type { Publication } from "../streams/publish.ts";
@@ -39,6 +39,7 @@ import {
   leavingTrail,
   withMessage,
   woken,
+  wokenEarly,
 } from "./record.ts";
 import type { Results } from "./results.ts";
 import { withoutRevived } from "./revived.ts";
@@ -189,6 +190,9 @@ export class JobRecords {
         if (stored?.turn !== turn || !isPending(stored)) return undefined;
         const next = { ...withoutEffects(stored, outbox), ...(ending && { ending: undefined }) };
         if (copy === undefined || stored.move === undefined) return next;
+        // The copy of a client that loosened the key's rate came before that of `runNow`.
+        if (copy.isPaced && stored.forcedTurn === turn)
+          return wokenEarly({ ...arrived(next, copy), state: "delayed" });
         return stored.isWoken ? woken(arrived(next, copy)) : arrived(next, copy);
       };
       entry = await store.update(api, key, finished, entry);
@@ -272,9 +276,10 @@ export class JobRecords {
     // The server may have forgotten the id of an earlier copy. A second one would count as delayed for long.
     const mayExist = !atHand.isNew && parseLater(copy.subject) !== undefined;
     const earlier = mayExist ? await getMessage(api, copy.stream, { last_by_subj: copy.subject }) : undefined;
-    const { sequence } = earlier ?? (await publishMessage(api, copy));
-    this.#queue.stored(copy.subject);
-    return locationOf(names, copy.subject, sequence);
+    const ack = earlier ? { sequence: earlier.sequence, duplicate: false } : await publishMessage(api, copy);
+    const subject = record.message?.isPaced ? await storedSubject(api, copy, ack) : copy.subject;
+    this.#queue.stored(subject);
+    return locationOf(names, subject, ack.sequence);
   }
 
   async #publication(api: JetStreamApi, record: JobRecord, atHand: AtHand): Promise<Publication | undefined> {

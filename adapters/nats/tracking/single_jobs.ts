@@ -22,6 +22,7 @@ import { type FoundNatsJob, type Lookup, OR_KEEP_IDS, type TrackedJob, USE_INDEX
 import {
   cancelled,
   hasEnded,
+  isPaced,
   isPending,
   isSettling,
   type JobRecord,
@@ -185,9 +186,10 @@ export class NatsSingleJobs {
     // A job that is due counts as ready. Waking it would let it pass those that came due before it.
     const isParked = found?.state === "delayed" || found?.state === "dead";
     if (found?.kind === "tracked" && isParked) {
-      const { turn } = found.entry.value;
+      const seen = found.entry.value;
+      // A looser rate gives the job a new turn, in which it still waits.
       await records.change(api, found.entry, (record) =>
-        record.turn === turn ? wokenEarly(record) : record,
+        record.turn === seen.turn || (isPaced(seen) && isPaced(record)) ? wokenEarly(record) : record,
       );
     }
     if (found?.kind === "plain" && isParked) await makeReady(queue, api, found.stored);
