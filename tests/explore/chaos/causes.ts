@@ -49,6 +49,8 @@ interface Run {
   readonly againMs: number;
   /** True if the next run has a higher attempt, as after a second delivery of the same copy. */
   readonly countsOn: boolean;
+  /** True if the notes show that another message has brought the next run. */
+  readonly hasOtherMessage: boolean;
   /** When the holder's ack was confirmed, if it was. This may be after the next run began. */
   readonly ackedMs: number | undefined;
   readonly wasLost: boolean;
@@ -116,7 +118,10 @@ function trailOf(
   const near = troubles.filter((one) => one.toMs >= fromMs - NEAR_MS && one.fromMs <= againMs);
   const those = new Set(["server", "machine", holder, placeOf(holder), next, placeOf(next)]);
   return [
-    ...notes.map(({ word, by, atMs, attempt }) => `${seen(atMs)}: ${word} by ${by}, ${attempt}`),
+    ...notes.map(
+      ({ word, by, atMs, attempt, message }) =>
+        `${seen(atMs)}: ${word} by ${by}, ${attempt}${message ? `, message ${message}` : ""}`,
+    ),
     ...near
       .filter(({ whom }) => those.has(whom))
       .map((one) => `${seen(one.fromMs)} to ${seen(one.toMs)}: ${one.whom} ${one.kind}`),
@@ -130,6 +135,7 @@ function runOf(first: Note, again: Note, notes: readonly Note[]): Run {
     fromMs: first.atMs,
     againMs: again.atMs,
     countsOn: again.attempt > first.attempt,
+    hasOtherMessage: Boolean(first.message && again.message && first.message !== again.message),
     ackedMs: own.find(({ word }) => word === "ack")?.atMs,
     wasLost: own.some(({ word }) => word === "lost"),
     acceptedMs: notes.find(({ word }) => word === "accepted")?.atMs,
@@ -221,16 +227,16 @@ function handedOutAgain(
 }
 
 /**
- * Returns why a job with a confirmed ack came again, although its lease cannot have expired or its attempts
- * did not continue: there were two copies. It is not known who made the second one, but some process was cut
- * off.
+ * Returns why a job with a confirmed ack came again, although its lease cannot have expired, its attempts did
+ * not continue or another message brought it: there were two copies. It is not known who made the second one,
+ * but some process was cut off.
  */
 function twofold(
-  { fromMs, againMs, countsOn }: Run,
+  { fromMs, againMs, countsOn, hasOtherMessage }: Run,
   troubles: readonly Trouble[],
   { leaseMs, movesByCopy }: CauseAccount,
 ): string | undefined {
-  const mayBeTheSame = countsOn && againMs - fromMs > leaseMs - HANDED_OUT_MS;
+  const mayBeTheSame = !hasOtherMessage && countsOn && againMs - fromMs > leaseMs - HANDED_OUT_MS;
   if (!movesByCopy || mayBeTheSame) return undefined;
   const isCutOff = troubles.some((one) => one.toMs >= againMs - 2 * leaseMs && one.fromMs <= fromMs);
   return isCutOff ? TWOFOLD : undefined;

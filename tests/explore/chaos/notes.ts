@@ -1,7 +1,7 @@
 /**
  * The record of a chaos run, which does not depend on the queue. Each process appends lines to its own file,
- * and each line is on disk before the next step. `WORD ID MS NUMBER`: the event, the job, the time in Unix
- * milliseconds, and the attempt.
+ * and each line is on disk before the next step. `WORD ID MS NUMBER MESSAGE`: the event, the job, the time in
+ * Unix milliseconds, the attempt, and the message that brought the job.
  *
  * @module
  */
@@ -39,6 +39,8 @@ export interface Note {
   readonly atMs: number;
   /** The attempt for a start, the duration for a stall, else 0. */
   readonly attempt: number;
+  /** For a start on NATS, the sequence of the job's message. Else 0 or missing. */
+  readonly message?: number;
   /** The process that wrote it. */
   readonly by: string;
 }
@@ -49,11 +51,13 @@ export function notesFile(directory: string, by: string): string {
 }
 
 /** Opens a file and returns the function that writes notes with one word and some jobs to disk. */
-export function noteTaker(file: string): (word: Word, ids: readonly string[], attempt?: number) => void {
+export function noteTaker(
+  file: string,
+): (word: Word, ids: readonly string[], attempt?: number, message?: number) => void {
   const handle = openSync(file, "a");
-  return (word, ids, attempt = 0) => {
+  return (word, ids, attempt = 0, message = 0) => {
     const now = Date.now();
-    writeSync(handle, ids.map((id) => `${word} ${id} ${now} ${attempt}\n`).join(""));
+    writeSync(handle, ids.map((id) => `${word} ${id} ${now} ${attempt} ${message}\n`).join(""));
     fsyncSync(handle);
   };
 }
@@ -69,10 +73,17 @@ export function readNotes(directory: string): Note[] {
         .split("\n")
         .filter((line) => line !== "")
         .map((line): Note => {
-          const [word = "", id = "", atMs, attempt] = line.split(" ");
+          const [word = "", id = "", atMs, attempt, message] = line.split(" ");
           if (!WORDS.has(word)) throw new Error(`Cannot read ${name}: a line begins with none of the words`);
           const by = name.slice(0, -SUFFIX.length);
-          return { word: word as Word, id, atMs: Number(atMs), attempt: Number(attempt), by };
+          return {
+            word: word as Word,
+            id,
+            atMs: Number(atMs),
+            attempt: Number(attempt),
+            message: Number(message),
+            by,
+          };
         });
     });
 }

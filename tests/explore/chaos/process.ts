@@ -37,9 +37,9 @@ export function readSettings(): ProcessSettings {
 }
 
 /** Reads the settings and opens the broker. */
-export async function beginProcess(): Promise<ChaosProcess> {
+export async function beginProcess(changes: Partial<Platform> = {}): Promise<ChaosProcess> {
   const settings = readSettings();
-  const platform = bunPlatform();
+  const platform = { ...bunPlatform(), ...changes };
   const broker = await openBroker(chooseBroker(settings.broker, process.env), platform, () => {});
   return { settings, platform, broker };
 }

@@ -199,11 +199,12 @@ test("a run before the first one's ack is explained if a killed server forgot th
 });
 
 test("a run after a confirmed ack is explained by a copy, if moves create copies and a process was cut off", () => {
-  const causes = (againMs: number, movesByCopy: boolean, killedMs: number, attempt = 1) =>
+  const causes = (againMs: number, movesByCopy: boolean, killedMs: number, attempt = 1, message = 7) =>
     explain({
       notes: [
-        ...noted(["start", "job", 10_000], ["ack", "job", 10_010], ["accepted", "job", 9_000, "p1.1"]),
-        { word: "start", id: "job", atMs: againMs, attempt, by: "w2.1" },
+        { ...noted(["start", "job", 10_000])[0], message: 7 },
+        ...noted(["ack", "job", 10_010], ["accepted", "job", 9_000, "p1.1"]),
+        { word: "start", id: "job", atMs: againMs, attempt, message, by: "w2.1" },
       ],
       troubles: [{ kind: KILLED, whom: "w3.1", fromMs: killedMs, toMs: killedMs }],
       isAsked: () => true,
@@ -218,6 +219,9 @@ test("a run after a confirmed ack is explained by a copy, if moves create copies
   expect(causes(12_000, true, 9_900)).toEqual([undefined]);
   // A second delivery of the same copy would have a higher attempt.
   expect(causes(12_000, true, 9_900, 0)).toEqual([TWOFOLD]);
+  // Another message is proof. An unknown one is not.
+  expect(causes(12_000, true, 9_900, 1, 6)).toEqual([TWOFOLD]);
+  expect(causes(12_000, true, 9_900, 1, 0)).toEqual([undefined]);
 });
 
 test("causes are counted, the most frequent first, including unknown ones", () => {

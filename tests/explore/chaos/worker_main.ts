@@ -5,12 +5,15 @@
  */
 import { defineWorker } from "../../../src/mod.ts";
 import { Dice } from "../simulation/dice.ts";
+import { watchingMessages } from "./nats_messages.ts";
 import { noteTaker } from "./notes.ts";
 import { beginProcess, runWorker } from "./process.ts";
 import { LEASE_MS, POISON_ATTEMPTS, poison, work } from "./settings.ts";
 import { watchStalls } from "./troubles.ts";
 
-const { settings, platform, broker } = await beginProcess();
+const messages = new Map<string, number>();
+const openWebSocket = watchingMessages((id, sequence) => messages.set(id, sequence));
+const { settings, platform, broker } = await beginProcess({ openWebSocket });
 const note = noteTaker(settings.notes);
 const dice = new Dice(settings.seed, settings.name);
 watchStalls((ms) => note("stall", ["-"], ms));
@@ -20,7 +23,7 @@ const definition = defineWorker({
   queues: [
     work.handle(
       async (job) => {
-        note("start", [job.id], job.attempt);
+        note("start", [job.id], job.attempt, messages.get(job.id));
         // Some jobs take longer than the time until a renewal.
         await Bun.sleep(dice.chance(0.005) ? LEASE_MS / 2 : dice.whole(0, 8));
         note("end", [job.id]);
