@@ -12,7 +12,7 @@ import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts
 import { PACED, parseLater } from "../delayed/subjects.ts";
 import { needsGate } from "../limits/ledger.ts";
 import { priorityIn, readEnvelope } from "../messages/envelope.ts";
-import { identifyStored, isSameLocation, locationOf } from "../messages/identity.ts";
+import { type Identity, identifyStored, isSameLocation, locationOf } from "../messages/identity.ts";
 import { readyCopy, storedSubject } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry } from "../state/store.ts";
@@ -75,7 +75,7 @@ export async function firstInLine(
       if (record !== undefined && !isListed(jobRecordKey(identity))) found.push({ stored, record });
       else passed += 1;
       // An earlier release may be copying it. And behind other jobs, it may guard them: see `guardsOthers`.
-      const mustStay = (known?.move && isSameLocation(known.message, identity.location)) || found.length > 0;
+      const mustStay = isBeingMoved(known, identity) || found.length > 0;
       if (record === undefined && !mustStay) stale.push(stored.sequence);
     }
     await allEnded(stale.map((sequence) => removeMessage(api, names.jobs, sequence)));
@@ -136,9 +136,14 @@ export async function leaveLine(
     else await removeMessage(api, names.jobs, location.sequence);
   }
   // An urgent job leaves from anywhere in its line.
-  if (!(passesRate && (await guardsOthers(queue, api, stored))))
+  if (!isBeingMoved(value, identity) && !(passesRate && (await guardsOthers(queue, api, stored))))
     await removeMessage(api, names.jobs, stored.sequence);
   return location.dueAt ?? 0;
+}
+
+/** True if another client has decided to copy this message. That client still needs it, and removes it. */
+function isBeingMoved(record: JobRecord | undefined, { location }: Identity): boolean {
+  return record?.move !== undefined && isSameLocation(record.message, location);
 }
 
 /** Returns the jobs that have left the lines of these messages, and wait for their key's rate. */

@@ -29,12 +29,12 @@ async function scene() {
   await enqueue(jobs, "a1");
   await runs("a1");
 
-  /** Stops a call of another app at its first write after a frame. Returns a function that lets it end. */
-  async function stalled(after, call) {
+  /** Stops another app's call at a frame that follows another. Returns a function that lets it end. */
+  async function stalled(after, call, at = /HPUB /) {
     const [stall, resume] = [Promise.withResolvers(), Promise.withResolvers()];
     let isAfter = false;
     const openWebSocket = gated(async (text) => {
-      if (isAfter && text.includes("HPUB ")) {
+      if (isAfter && at.test(text)) {
         stall.resolve();
         await resume.promise;
       }
@@ -82,6 +82,22 @@ test("runNow lets the job pass a rate that is loosened after it has found the jo
   const end = await app.stalled(/MSG\.GET/, (other) => other.runNow(app.calls, "a2"));
   await app.jobs.limitKey(app.calls, "a", per("1h"));
   expect(await end()).toBe("delayed");
+  await app.runs("a2");
+  expect(app.ran).toEqual(["a1", "a2"]);
+});
+
+test("a job stays in sight if its rate is loosened just after runNow has noted its decision", async () => {
+  await using app = await scene();
+  await app.enqueue(app.jobs, "a2");
+  const endLimit = await app.stalled(DELAY, (other) => other.limitKey(app.calls, "a", per("1h")));
+  const endRunNow = await app.stalled(
+    /HPUB /,
+    (other) => other.runNow(app.calls, "a2"),
+    /MSG\.GET\.EDDY_JOBS/,
+  );
+  await endLimit();
+  expect(await endRunNow()).toBe("delayed");
+  expect((await app.jobs.find(app.calls, "a2"))?.state).toBe("ready");
   await app.runs("a2");
   expect(app.ran).toEqual(["a1", "a2"]);
 });
