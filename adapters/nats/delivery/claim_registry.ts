@@ -317,8 +317,10 @@ export class NatsClaims {
     const isEarly = messages.some((message) => this.#needsEarlyRenewal(message, now));
     const reply: ClaimReply = isEarly ? { deliveries, firstRenewalMs: EARLY_RENEWAL_MS } : { deliveries };
     if (deliveries.length >= max) return reply;
-    if (isCatchingUp) return { ...reply, nextDueMs: 0, isCatchingUp };
-    return { ...reply, nextDueMs: isFull ? 0 : (limitedMs ?? this.#nextDueMs(messages, now)) };
+    const nextDueMs = isFull || isCatchingUp ? 0 : (limitedMs ?? this.#nextDueMs(messages, now));
+    // A job may have come due since the last pull. A drain must not end before it has claimed again.
+    const mustRepeat = isCatchingUp || (nextDueMs === 0 && deliveries.length === 0);
+    return { ...reply, nextDueMs, ...(mustRepeat && { isCatchingUp: true }) };
   }
 
   /**
