@@ -95,7 +95,7 @@ export interface SqlDriver {
   readonly busyTimeoutMs?: number;
   /** Called when the disk was full, before the transaction is tried again. */
   makeRoom?(addsJobs: boolean): void;
-  /** @internal True if the disk is full. */
+  /** @internal True if the disk or the database is full. */
   lacksRoom?(): boolean;
   /**
    * Returns a number that changes whenever another connection commits. Must be cheap, because it is called

@@ -78,6 +78,8 @@ export interface FileDatabase {
  * milliseconds.
  */
 const CHECK_EVERY_MS = 1000;
+/** A database counts as full if its size limit leaves fewer pages than this. */
+const FEW_PAGES = 16;
 
 /**
  * Returns the database in a file. It uses WAL, so readers never wait and several processes can share the
@@ -176,6 +178,7 @@ class FileDriver implements SqlDriver {
   readonly #freePages: SqlStatement;
   readonly #files: SameFiles;
   readonly #reserve: Reserve | undefined;
+  #pagesLeft: SqlStatement | undefined;
   #checkedAt: number;
   #isClosed = false;
 
@@ -203,7 +206,7 @@ class FileDriver implements SqlDriver {
   }
 
   transaction<T>(fn: () => T, addsJobs = false): T {
-    const mustFit = addsJobs && this.lacksRoom();
+    const mustFit = addsJobs && this.#reserve?.hasRoom() === false;
     this.#begin.run();
     try {
       const result = fn();
@@ -247,7 +250,11 @@ class FileDriver implements SqlDriver {
   }
 
   lacksRoom(): boolean {
-    return this.#reserve?.hasRoom() === false;
+    this.#pagesLeft ??= this.#db.prepare(
+      "SELECT max_page_count - page_count + freelist_count AS n" +
+        " FROM pragma_max_page_count, pragma_page_count, pragma_freelist_count",
+    );
+    return Number(this.#pagesLeft.get()?.n) < FEW_PAGES || this.#reserve?.hasRoom() === false;
   }
 
   otherCommits(): number {

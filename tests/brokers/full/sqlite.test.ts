@@ -1,8 +1,10 @@
 /** Crosses each write of a worker or a cron with a database that may not grow. */
 import { describe, expect, test } from "bun:test";
+import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { eventually } from "../../support/eventually.ts";
 import { sized } from "../../support/sized.ts";
 import { Scratch } from "../../support/sqlite_scratch.ts";
-import { checkCell } from "./cell.ts";
+import { checkCell, diagnosesOf } from "./cell.ts";
 import { WRITES } from "./writes.ts";
 
 const ROOMY = "PRAGMA max_page_count = 1000000";
@@ -49,3 +51,21 @@ describe.concurrent.each([
     if (hasSpare) expect(outcome).toBe("all end");
   });
 });
+
+test("an app that was refused nothing names the size limit, until there is room again", async () => {
+  await using stack = new AsyncDisposableStack();
+  const scratch = stack.adopt(new Scratch(), (one) => one.remove());
+  const drivers = [];
+  const broker = scratch.broker(scratch.database({}, (opened) => drivers.push(opened)));
+  const work = queue("work").handle(() => {});
+  const app = stack.adopt(createJobs({ queues: [work], broker: () => broker }), (one) => one.close());
+  const causes = async () => (await diagnosesOf(app)).map(({ cause }) => cause);
+  await app.enqueue(work, "hello");
+  expect(await causes()).toEqual([]);
+
+  const [driver] = drivers;
+  fill(driver, false, (sql) => driver.exec(sql));
+  expect(await eventually(causes, (found) => found.length > 0)).toEqual(["full"]);
+  driver.exec("DROP TABLE other");
+  await eventually(causes, (found) => found.length === 0);
+}, 120_000);

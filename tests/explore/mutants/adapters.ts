@@ -210,7 +210,7 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "sqlite-reserve",
     loses: "enqueues leave room on the disk to run the jobs that are there",
     file: "adapters/sqlite/connection/file.ts",
-    search: "const mustFit = addsJobs && this.lacksRoom();",
+    search: "const mustFit = addsJobs && this.#reserve?.hasRoom() === false;",
     replace: "const mustFit = false;",
     tests: ["tests/brokers/sqlite/full.test.ts", "tests/brokers/sqlite/full_disk.test.ts"],
   },
