@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdirSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
+import { tasks } from "../../../deno.json";
 import { DENO, ROOT } from "../../hosts/deno/process.ts";
 import { RunningCommand } from "../../surfaces/cli/process.ts";
 
@@ -14,7 +15,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 interface Runtime {
   readonly name: string;
   readonly service: readonly string[];
-  readonly cron: readonly string[];
+  readonly cron: (signal: string) => readonly string[];
   /** The line that the cron example prints after its start. */
   readonly registered: RegExp;
 }
@@ -23,13 +24,17 @@ const RUNTIMES: readonly Runtime[] = [
   {
     name: "bun",
     service: [process.execPath, "tests/upgrades/older/bun_service.ts"],
-    cron: [process.execPath, "tests/upgrades/older/bun_cron.ts"],
+    cron: () => [process.execPath, "tests/upgrades/older/bun_cron.ts"],
     registered: /^The next drain is at \d{4}-.*:00\.000Z\n/,
   },
   {
     name: "deno",
     service: [DENO, "task", "--quiet", "example:service"],
-    cron: [DENO, "task", "--quiet", "example:cron"],
+    // `deno task` forwards SIGINT twice, and the copy can kill a process that is already exiting.
+    cron: (signal) =>
+      signal === "SIGINT"
+        ? tasks["example:cron"].command.split(" ")
+        : [DENO, "task", "--quiet", "example:cron"],
     registered: /^Draining by the schedule \* \* \* \* \*\n/,
   },
 ];
@@ -92,7 +97,7 @@ for (const runtime of RUNTIMES) {
 
   describe(`the cron drain on ${runtime.name}`, () => {
     test.each(["SIGTERM", "SIGINT"])("is scheduled, and ends after %s", async (signal) => {
-      await using cron = start(runtime.cron, fresh(), { DENO_SERVE_ADDRESS: "tcp:127.0.0.1:0" });
+      await using cron = start(runtime.cron(signal), fresh(), { DENO_SERVE_ADDRESS: "tcp:127.0.0.1:0" });
       await cron.outputs(runtime.registered);
       cron.signal(signal);
       expect(await cron.exited()).toMatchObject({ code: 0, err: "" });
