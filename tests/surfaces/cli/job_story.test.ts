@@ -124,7 +124,8 @@ describe.each(["sqlite", "redis", "nats"])("attempts on %s", (name) => {
   /** Claims a job as another worker. Without a verdict, that worker has crashed. */
   async function claim(work, verdict) {
     const broker = store.connect();
-    const leaseMs = verdict ? 10_000 : 500;
+    // On NATS, all workers of a queue share one lease, by which they count a lost attempt.
+    const leaseMs = verdict || name === "nats" ? 10_000 : 500;
     const raw = broker.queue(work.name, { leaseMs, requestTimeoutMs: 10_000, dedupeWindowMs: 120_000 });
     await raw.open();
     const { deliveries } = await eventually(
@@ -150,7 +151,6 @@ describe.each(["sqlite", "redis", "nats"])("attempts on %s", (name) => {
         else if (act === "string") await Promise.reject("no Error");
         else if (act !== "done") throw new Error(act);
       },
-      // On NATS, the last worker's lease holds for all.
       { lease: "10s", keepDone: {}, maxAttempts: /redrive|crash$/.test(script) ? 3 : 30, backoff },
     );
     await using app = open(today, () => store.connect(), work);
