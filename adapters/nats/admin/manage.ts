@@ -10,10 +10,9 @@ import { allEnded, searchFor } from "../../kit/core.ts";
 import { overdueOf } from "../../kit/overdue.ts";
 import { JetStreamApi, type StoredMessage } from "../connection/jetstream_api.ts";
 import type { NatsSession } from "../connection/session.ts";
-import { sleepFor } from "../connection/sleep.ts";
 import { parseLater } from "../delayed/subjects.ts";
 import type { Consumer } from "../delivery/consumers.ts";
-import { pull } from "../delivery/pull.ts";
+import { type PullRequest, pull } from "../delivery/pull.ts";
 import { countLines } from "../keys/line.ts";
 import { readLine } from "../keys/read_line.ts";
 import { countStopping } from "../keys/stopping.ts";
@@ -37,8 +36,6 @@ import { peeked, withRecord } from "./peek.ts";
 const AT_ONCE = 256;
 /** The most delayed jobs that a peek reads at a time. */
 const MAX_READ = 1_000;
-/** The pause before a second pull for messages that the consumer has not seen yet, in milliseconds. */
-const SECOND_PULL_MS = 20;
 
 /** The state of a queue at one moment. */
 interface Standing {
@@ -391,14 +388,13 @@ export class Admin {
       return api.purge(consumer.stream, consumer.subject);
     }
     let removed = 0;
-    for (let mayBeLate = true; removed < pending; ) {
+    for (let isCheck = false; removed < pending; ) {
       const batch = Math.min(AT_ONCE, pending - removed, this.#queue.limits.maxBatch);
-      const got = await this.#ackNew(session, consumer, batch, timeoutMs);
+      const got = await this.#ackNew({ session, consumer, batch, waitMs: 0, isCheck }, timeoutMs);
       removed += got;
       if (got === batch) continue;
-      if (!mayBeLate) break;
-      mayBeLate = false;
-      await sleepFor(SECOND_PULL_MS);
+      if (isCheck) break;
+      isCheck = true;
     }
     return removed;
   }
@@ -407,7 +403,7 @@ export class Admin {
    * Pulls up to `batch` messages and acks those that no worker received before. The others come again after
    * their lease.
    */
-  async #ackNew(session: NatsSession, consumer: Consumer, batch: number, timeoutMs: number): Promise<number> {
+  async #ackNew(request: PullRequest, timeoutMs: number): Promise<number> {
     const queue = this.#queue;
     const messages: PulledJob[] = [];
     const owner = {
@@ -415,9 +411,9 @@ export class Admin {
       took: (message: PulledJob) => void messages.push(message),
       hasNews: () => false,
     };
-    await pull(queue, owner, { session, consumer, batch, waitMs: 0 });
+    await pull(queue, owner, request);
     const fresh = messages.filter(({ info }) => info.delivered === 1);
-    await session.call(
+    await request.session.call(
       "clear",
       timeoutMs,
       fresh.map(({ reply }) => ({ subject: reply, payload: "+ACK" })),

@@ -21,13 +21,8 @@ import type { Provisioning } from "../streams/provisioning.ts";
 import type { JobRecords } from "../tracking/record_store.ts";
 import type { Tracking } from "../tracking/tracking.ts";
 import type { Consumer } from "./consumers.ts";
-import { type PullOwner, pull } from "./pull.ts";
+import { type PullOwner, type PullRequest, pull } from "./pull.ts";
 
-/**
- * The server confirms a message before its consumers see it. A claim that may not wait polls a second time
- * after this many milliseconds before it reports an empty queue.
- */
-const SECOND_POLL_MS = 20;
 /** The pause after a wait that ended at once with nothing, in milliseconds. It doubles. */
 const FIRST_PAUSE_MS = 2;
 const LONGEST_PAUSE_MS = 250;
@@ -55,6 +50,8 @@ export class NatsClaim extends Chained implements PullOwner {
   #isLimited = false;
   /** False once the stream has refused jobs that came due. */
   #canMove = true;
+  /** True if the next pull from the primary consumer is a check. */
+  #checksPrimary = false;
   /** How often due jobs were moved. */
   #moves = 0;
   /** True if it has run out of time, and leaves ready or due jobs to the next claim. */
@@ -180,11 +177,12 @@ export class NatsClaim extends Chained implements PullOwner {
       }
       if (this.#isOver() || (this.isFull && this.earlier.length > 0)) return;
       const now = queue.now();
-      // A claim that may not wait polls again if it was just notified of jobs.
+      // A claim that may not wait checks before it reports an empty queue, and polls again if it was just
+      // notified of jobs.
       if (now + 1 >= this.#endsAt() && queue.consumers.onlyPrimary) {
         if (!pollsAgain || (await isEmpty)) return;
         pollsAgain = false;
-        await sleepFor(SECOND_POLL_MS, queue.options.setTimer);
+        this.#checksPrimary = true;
       } else if (now - from < pauseMs) {
         await sleepFor(pauseMs, queue.options.setTimer);
         pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
@@ -398,15 +396,23 @@ export class NatsClaim extends Chained implements PullOwner {
   /** Takes several pulls if needed. The worker knows no limit of a consumer that is newer than its `open`. */
   async #pull(session: NatsSession, consumer: Consumer, wanted: number, waitMs: number): Promise<number> {
     if (consumer.seenOver !== session) await this.#ensure(session, consumer);
-    const got = await this.#pullOnce(session, consumer, Math.min(wanted, consumer.maxBatch), waitMs);
+    const isPrimary = consumer === this.#queue.consumers.primary;
+    const isCheck = isPrimary && this.#checksPrimary;
+    if (isCheck) this.#checksPrimary = false;
+    const request = { session, consumer, batch: Math.min(wanted, consumer.maxBatch), waitMs, isCheck };
+    let got = await this.#pullOnce(request);
+    // No claim waits at the other consumers.
+    if (got === 0 && !isPrimary && !this.isFull && consumer.checkAt <= this.#queue.now()) {
+      got = await this.#pullOnce({ ...request, isCheck: true });
+      consumer.ready ||= got === request.batch;
+    }
     const hasMore = got === consumer.maxBatch && got < wanted && !this.isFull;
     return hasMore ? got + (await this.#pull(session, consumer, wanted - got, 0)) : got;
   }
 
-  async #pullOnce(session: NatsSession, consumer: Consumer, batch: number, waitMs: number): Promise<number> {
+  async #pullOnce(request: PullRequest): Promise<number> {
     const queue = this.#queue;
     const { maxBytes } = this.request;
-    const request = { session, consumer, batch, waitMs };
     if (maxBytes === undefined) return (await pull(queue, this, request)).got;
     const { got, isCut } = await pull(queue, this, {
       ...request,

@@ -45,6 +45,8 @@ export class Consumer {
   ready = false;
   /** When to poll for jobs that others held and that may have come back. `Infinity` if there are none. */
   probeAt = Number.POSITIVE_INFINITY;
+  /** From when on an empty pull is followed by a check. */
+  checkAt = Number.NEGATIVE_INFINITY;
   /** Set while a pull waits that its claim has left behind. Resolves at its end. */
   leftPull: Promise<void> | undefined;
   #misses = 0;
@@ -74,7 +76,8 @@ export class Consumer {
   }
 
   /** Call when a pull brought less than was asked for. What is left, if anything, is held by others. */
-  ranShort(now: number, longestMs: number): void {
+  ranShort(now: number, longestMs: number, wasCheck: boolean): void {
+    if (wasCheck) this.checkAt = now + longestMs;
     this.ready = now - this.#gotJobAt < NEWS_HOLD_MS;
     this.probeAt = now + Math.min(longestMs, FIRST_PROBE_MS * 2 ** Math.min(this.#misses, 20));
     this.#misses += 1;

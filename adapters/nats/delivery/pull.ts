@@ -26,6 +26,8 @@ const CLUSTER_UNANSWERED_MS = 1_500;
  * delivers.
  */
 const LEAST_WAIT_MS = 50;
+/** How long a check waits, in milliseconds. */
+const CHECK_MS = 20;
 /** The longest pause between polls of a consumer whose jobs are held, as a share of the lease. */
 const PROBE_SHARE = 1 / 4;
 
@@ -51,6 +53,12 @@ export interface PullRequest {
    * it.
    */
   readonly waitMs: number;
+  /**
+   * True to check a consumer that has just seemed empty. A pull that does not wait gets its answer from a
+   * count, which lags behind the stream, and stays too low after a failed delivery. A check waits briefly, so
+   * the server looks into the stream.
+   */
+  readonly isCheck: boolean;
 }
 
 export interface Pulled {
@@ -110,7 +118,7 @@ class Pull {
   /** Sends it. Call once. */
   start(): Promise<Pulled> {
     const session = this.#session;
-    const { consumer, batch, maxBytes, waitMs } = this.#request;
+    const { consumer, batch, maxBytes, waitMs, isCheck } = this.#request;
     if (!session.isUp) return Promise.reject(session.lost("claim"));
     // Something may have changed since the claim decided to wait.
     const isWaiting = waitMs >= LEAST_WAIT_MS && !this.#owner.hasNews(this.#until);
@@ -124,7 +132,8 @@ class Pull {
     );
     // With `no_wait` the server ends it with what is there; with `expires` it waits for a first message
     // before that.
-    const expires = isWaiting ? `,"expires":${Math.floor(waitMs)}000000` : "";
+    const expiresMs = isWaiting ? Math.floor(waitMs) : isCheck ? CHECK_MS : 0;
+    const expires = expiresMs > 0 ? `,"expires":${expiresMs}000000` : "";
     const bytes = maxBytes === undefined ? "" : `,"max_bytes":${maxBytes}`;
     session.publish(
       `$JS.API.CONSUMER.MSG.NEXT.${consumer.stream}.${consumer.name}`,
@@ -138,7 +147,7 @@ class Pull {
         else this.#cancel();
       });
     }
-    this.#watch((isWaiting ? waitMs : 0) + this.#patienceMs, this.#unanswered);
+    this.#watch(expiresMs + this.#patienceMs, this.#unanswered);
     return this.#result.promise;
   }
 
@@ -228,9 +237,9 @@ class Pull {
     if (this.#isOver) return;
     this.#finish();
     const queue = this.#queue;
-    const { consumer, batch } = this.#request;
+    const { consumer, batch, isCheck } = this.#request;
     if (this.#got < batch && !this.#isCut)
-      consumer.ranShort(queue.now(), Math.max(250, queue.leaseMs * PROBE_SHARE));
+      consumer.ranShort(queue.now(), Math.max(250, queue.leaseMs * PROBE_SHARE), isCheck);
     this.#result.resolve({ got: this.#got, isCut: this.#isCut });
   }
 
