@@ -57,12 +57,12 @@ function startVictim(name: string, maxAttempts: number): { process: Bun.Subproce
   return { process: child, ledger };
 }
 
-async function enqueue(name: string, bodies: readonly VictimBody[]): Promise<string[]> {
+async function enqueue(name: string, bodies: readonly VictimBody[], delayMs = 0): Promise<string[]> {
   const broker = server.connect();
   const producer = new Producer({ broker, platform: bunPlatform() });
   const accepted = await producer.enqueueMany(
     queue<VictimBody>(name),
-    bodies.map((body) => ({ body })),
+    bodies.map((body) => ({ body, delayMs })),
   );
   await broker.close();
   return accepted.map(({ id }) => id);
@@ -85,8 +85,10 @@ test("after kills of workers and of the server during a batch, all jobs finish",
     // Some fail once, so that they are copied into a delay.
     Array.from({ length: 300 }, (_, i) => (i % 10 === 0 ? { fails: 1 } : {})),
   );
-  // RabbitMQ 3 saves the names of new quorum queues after half a second. A kill before that loses their jobs.
-  await server.control("eval", "ok = dets:sync(ra_directory_reverse).");
+  // The first delay binds the queue to the exchange for due jobs.
+  all.push(...(await enqueue("kills", [{}], 125)));
+  // RabbitMQ 3 confirms new quorum queues and bindings before it has saved them, so a kill could lose them.
+  await server.control("eval", "ok = dets:sync(ra_directory_reverse), dumped = mnesia:dump_log().");
   let victim = startVictim("kills", 20);
   for (const killed of ["worker", "server", "worker", "worker"]) {
     const before = ids(readLedger(victim.ledger), "start").length;
