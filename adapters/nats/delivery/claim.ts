@@ -52,6 +52,8 @@ export class NatsClaim extends Chained implements PullOwner {
   #canMove = true;
   /** True if the next pull from the primary consumer is a check. */
   #checksPrimary = false;
+  /** The highest sequence of the messages that have come. */
+  #newest = 0;
   /** How often due jobs were moved. */
   #moves = 0;
   /** True if it has run out of time, and leaves ready or due jobs to the next claim. */
@@ -87,7 +89,14 @@ export class NatsClaim extends Chained implements PullOwner {
   }
 
   took(message: PulledJob, isLate: boolean): void {
-    if (isLate) this.#late(message);
+    if (isLate) return this.#late(message);
+    const { streamSequence, storedNs } = message.info;
+    const isSame = ({ info }: PulledJob) =>
+      info.streamSequence === streamSequence && info.storedNs === storedNs;
+    const known = streamSequence <= this.#newest && (this.earlier.find(isSame) ?? this.messages.find(isSame));
+    this.#newest = Math.max(this.#newest, streamSequence);
+    // A new leader can deliver a message again at once. The verdict goes to the newer delivery.
+    if (known) known.reply = message.reply;
     else this.messages.push(message);
   }
 

@@ -13,7 +13,7 @@ import { type Envelope, readEnvelope, withSubject } from "./envelope.ts";
 export interface PulledJob {
   readonly consumer: Consumer;
   /** The subject that its verdict is sent to. */
-  readonly reply: string;
+  reply: string;
   readonly info: DeliveryInfo;
   readonly envelope: Envelope;
   readonly body: RawBody;
