@@ -422,11 +422,8 @@ export class NatsClaim extends Chained implements PullOwner {
   async #pullOnce(request: PullRequest): Promise<number> {
     const queue = this.#queue;
     const { maxBytes } = this.request;
-    if (maxBytes === undefined) return (await pull(queue, this, request)).got;
-    const { got, isCut } = await pull(queue, this, {
-      ...request,
-      maxBytes: Math.max(1, maxBytes - this.#bytes),
-    });
+    const bytes = maxBytes === undefined ? {} : { maxBytes: Math.max(1, maxBytes - this.#bytes) };
+    const { got, isCut } = await pull(queue, this, { ...request, ...bytes });
     if (!isCut) return got;
     if (this.earlier.length + this.messages.length > 0) {
       this.isFull = true;

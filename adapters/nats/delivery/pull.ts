@@ -64,7 +64,7 @@ export interface PullRequest {
 export interface Pulled {
   /** How many messages came. */
   readonly got: number;
-  /** True if the next message would have exceeded `maxBytes`. */
+  /** True if the next message would have exceeded `maxBytes`, or if the server stalled after some messages. */
   readonly isCut: boolean;
 }
 
@@ -210,6 +210,7 @@ class Pull {
 
   readonly #unanswered = (): void => {
     if (this.#got > this.#gotBefore) return this.#watch(2 * this.#patienceMs, this.#unanswered);
+    this.#isCut = this.#got > 0;
     // The consumer may no longer exist.
     this.#request.consumer.seenOver = undefined;
     this.#cancel();
