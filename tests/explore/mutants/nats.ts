@@ -55,7 +55,7 @@ export const NATS: readonly Mutant[] = [
     name: "nats-strays-go-back",
     loses: "jobs that come after their claim has failed are released at once",
     file: "adapters/nats/delivery/claim.ts",
-    search: "if (isLate) this.#late(message);",
+    search: "if (isLate) return this.#late(message);",
     replace: "if (isLate) return;",
     tests: PULL,
   },
