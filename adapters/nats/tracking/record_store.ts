@@ -216,10 +216,10 @@ export class JobRecords {
 
   /** Carries out all that comes before a record's move. */
   async #prepare(api: JetStreamApi, { key, value: record }: JobEntry, atHand: AtHand): Promise<void> {
-    const { id, outbox, ending, move } = record;
+    const { outbox, ending, move } = record;
     if (outbox !== undefined) await this.#carryOut(api, { queue: this.#queue.name, key }, outbox);
     if (ending !== undefined)
-      await this.#results.add(api, id, ending, (await this.#body(api, record, atHand)) ?? "");
+      await this.#results.add(api, record, ending, (await this.#body(api, record, atHand)) ?? "");
     if (record.unique && move === "ready" && record.message?.state === "dead")
       await this.#takeId(api, record);
     // If a crash has left that message behind, it would outlast the tombstone and begin the job again.

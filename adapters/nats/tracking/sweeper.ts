@@ -171,7 +171,7 @@ export class Sweeper {
     }
     if (message !== undefined && !(await records.lacksMessage(api, record))) return false;
     if (!(await lookup.isGone(api, record))) return false;
-    if (!wasVisited && onlyKeepsSignals(record)) await results.add(api, record.id, { hadSignals: true }, "");
+    if (!wasVisited && onlyKeepsSignals(record)) await results.add(api, record, { hadSignals: true }, "");
     if (wasVisited || !isTracked(record)) return true;
     await records.change(api, entry, (now) =>
       now === record ? { ...cancelled(record, queue.name), move: undefined } : now,
