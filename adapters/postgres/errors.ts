@@ -47,6 +47,8 @@ type ClientError = Readonly<
   Partial<Record<"code" | "errno" | "originalCode" | "message" | "severity" | "routine", unknown>>
 >;
 
+type Refusal = Readonly<Partial<Record<"status" | "text", string | undefined>>>;
+
 /** Returns the error of the client below Drizzle or Prisma, which wrap it. */
 function innermost(error: unknown): ClientError {
   const { cause, meta } = Object(error);
@@ -65,18 +67,19 @@ export function schemaTooOld(verb: string, what: string): BrokerRefusedError {
   return new BrokerRefusedError("postgres", verb, text);
 }
 
-/** Returns the server's text, unless it may be about a statement. */
-function refusalText({ message, severity, routine, originalCode }: ClientError): string | undefined {
+/** Returns the status of an HTTP response, and the server's text, unless it may be about a statement. */
+function refusal({ message, severity, routine, originalCode }: ClientError): Refusal {
   if (typeof severity === "string") {
     // SQL cannot raise FATAL. Postgres names the routine that raised an error, and a pooler names none.
     const isFromPooler = !routine && originalCode === undefined;
-    return severity === "FATAL" || isFromPooler ? String(message) : undefined;
+    return severity === "FATAL" || isFromPooler ? { text: String(message) } : {};
   }
   // Neon's client throws this for every status but 400, which a statement's error has.
   const [, status, body = ""] = /^Server error \(HTTP status (\d{3})\): (.*)/s.exec(String(message)) ?? [];
-  if (status === undefined) return undefined;
-  const said = status.startsWith("4") ? /^\{.*?"message": ?"([^"]*)/s.exec(body)?.[1] : undefined;
-  return `HTTP ${status} ${said ?? ""}`;
+  return {
+    status,
+    text: status?.startsWith("4") ? /^\{.*?"message": ?"([^"]*)/s.exec(body)?.[1] : undefined,
+  };
 }
 
 function asText(param: Params[number]): string {
@@ -85,9 +88,11 @@ function asText(param: Params[number]): string {
 
 /** Returns what went wrong, and the cure if Eddy knows one. */
 function describe(error: ClientError, sent: Params | undefined): string {
-  const text = sent && refusalText(error);
-  const reason = sent && text ? ` (${refusalReason(text, sent.map(asText).join(" "))})` : "";
-  const cure = CURES.find(([words]) => words.test(text ?? ""))?.[1] ?? "";
+  const { status, text = "" } = sent ? refusal(error) : {};
+  const said = sent && text ? refusalReason(text, sent.map(asText).join(" ")) : "";
+  const shown = status ? `HTTP ${status} ${said}`.trimEnd() : said;
+  const reason = shown && ` (${shown})`;
+  const cure = CURES.find(([words]) => words.test(text))?.[1] ?? "";
   const state = sqlState(error) ?? sqlState({ code: error.originalCode });
   if (state === undefined) {
     const code = /^[A-Z][A-Z_]{2,60}$/.test(String(error.code)) ? ` (${error.code})` : "";

@@ -70,7 +70,8 @@ const using = (client: PostgresClient) => () => new PostgresBroker({ client, sch
 /** Returns the broker's error for an enqueue. */
 async function enqueueError(broker: JobsOptions["broker"]) {
   const jobs = appOn(broker);
-  const error = await jobs.enqueue(mails, BODY).catch((error) => error);
+  // Words that were sent are left out of a reason. A status must stay, although this id contains it.
+  const error = await jobs.enqueue(mails, BODY, { id: "400-402-403-500" }).catch((error) => error);
   await jobs.close();
   expect(JSON.stringify([error, error.message, error.cause?.message, error.cause?.cause])).not.toMatch(
     SECRETS,
