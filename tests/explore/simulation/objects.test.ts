@@ -44,6 +44,11 @@ test("a schedule goes on after random errors, beside a long job", async () => {
     expect(await violationsOf({ seed, brokerFault, queues })).toBeUndefined();
 }, 60_000);
 
+test("a new schedule begins by the next cron, if a fault has put off its first write", async () => {
+  const brokerFault = { kind: "refusal", fromMs: 0, toMs: 59_999, share: 1 } as const;
+  expect(await violationsOf({ brokerFault, queues: [{ ...IDLE, everyMs: 10_000 }] })).toBeUndefined();
+});
+
 test.each(["503", "silence"] as const)(
   "a queue whose opening met with %s is opened later, beside a backlog",
   async (kind) => {

@@ -33,6 +33,8 @@ export class AppModel {
   readonly #fail: Fail;
   readonly #queues = new Map<string, QueueRecord>();
   readonly #effects = new Set<string>();
+  /** The queues whose schedule the broker has. */
+  readonly #scheduled = new Set<string>();
   /** The jobs that were enqueued after the broker's fault. */
   readonly #afterFault = new Set<string>();
   /** The mails that their service has not seen. */
@@ -72,6 +74,15 @@ export class AppModel {
     if (this.#clock.now() > (this.#plan.brokerFault?.toMs ?? Infinity)) this.#afterFault.add(id);
     this.#queue(queue).waiting.set(id, dueAt);
     if (queue === "mails") this.#mails.set(id, { dueAt, ahead: this.#mails.size });
+  }
+
+  /** A new schedule waits for its first due time. So if a fault has put off its first write, it begins now. */
+  scheduled(queue: string): void {
+    if (this.#scheduled.has(queue)) return;
+    this.#scheduled.add(queue);
+    if (!this.#hadFault) return;
+    const { waiting } = this.#queue(queue);
+    for (const [id, dueAt] of waiting) if (isOccurrence(id) && dueAt < this.#clock.now()) waiting.delete(id);
   }
 
   /** Call when a request reaches its service. */

@@ -9,6 +9,7 @@ import type { Broker, BrokerQueue, QueueOutlook, SurveyedQueue } from "../../../
 import { defaultSettings, queue } from "../../../../src/define/queue.ts";
 import { BrokerError, BrokerRefusedError } from "../../../../src/errors.ts";
 import { Dice } from "../dice.ts";
+import { SCHEDULE } from "./app.ts";
 import type { ObjectPlan } from "./plan.ts";
 import type { SimulatedObject } from "./runtime.ts";
 
@@ -17,6 +18,8 @@ export const SETTINGS = defaultSettings(queue("any"));
 export class RemoteBroker {
   readonly engine: MemoryBroker;
   calls = 0;
+  /** Called whenever a queue's schedule has been stored. */
+  onScheduled: (queue: string) => void = () => {};
   readonly #plan: ObjectPlan;
   readonly #object: SimulatedObject;
   readonly #trace: (line: () => string) => void;
@@ -49,7 +52,13 @@ export class RemoteBroker {
       queue: (name, settings) =>
         wrapQueue(
           this.engine.queue(name, settings),
-          () => ({}),
+          (original) => ({
+            writeRecords: async (writes, jobs) => {
+              const isWritten = await original.writeRecords(writes, jobs);
+              if (isWritten && writes.some((write) => write.name.includes(SCHEDULE))) this.onScheduled(name);
+              return isWritten;
+            },
+          }),
           (verb, call) => send(name, verb, call),
         ),
       survey: (queues) => send("all", "survey", () => Promise.all(queues.map((one) => this.#outlook(one)))),

@@ -52,6 +52,7 @@ export class ObjectWorld {
     this.#broker = new RemoteBroker(plan, object, this.#trace);
     this.#producer = new Producer({ broker: this.#broker.engine, platform: clock });
     this.#model = new AppModel(plan, clock, this.#fail);
+    this.#broker.onScheduled = (name) => this.#model.scheduled(name);
     object.onEvent = (kind) => this.#trace(() => `event: ${kind}`);
     object.onRefused = () => this.#fail("overBudget", "an event has made too many requests");
     object.alarm.onStruck = () => {
