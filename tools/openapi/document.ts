@@ -60,7 +60,7 @@ const CONVERSION: ConversionConfig = {
   // JSON Schema has nothing for checks by a function.
   ignoreActions: ["check"],
   overrideRef: ({ referenceId }) => `#/components/schemas/${referenceId}`,
-  overrideSchema: ({ jsonSchema }) => withoutTexts(jsonSchema),
+  overrideSchema: ({ jsonSchema }) => withPastDelays(withoutTexts(jsonSchema)),
 };
 
 /** Descriptions of responses that are no error. */
@@ -225,4 +225,14 @@ function withoutTexts(schema: JsonSchema): JsonSchema {
   const typed: JsonSchema = schema.enum?.join() === "true,false" ? { type: "boolean" } : schema;
   const isText = typed.type === "string" || typeof typed.default !== "string";
   return isText ? typed : { ...typed, default: JSON.parse(typed.default as string) };
+}
+
+/** The app turns a negative delay into 0 before it checks the options. */
+function withPastDelays(schema: JsonSchema): JsonSchema {
+  const { properties = {} } = schema;
+  const name = ["delayMs", "eddy-delay-ms"].find((one) => one in properties);
+  if (name === undefined) return schema;
+  const { minimum, ...delay } = properties[name] as JsonSchema;
+  const described = { ...delay, description: "A negative number means now" };
+  return { ...schema, properties: { ...properties, [name]: described } };
 }

@@ -202,6 +202,21 @@ describe.each(sized(["memory"], ["memory", "SQLite"]))("with the %s broker", (ki
   }
 });
 
+test("the description allows a negative delay, which means now, and no other negative time", () => {
+  const fits = (schema, value) => ajv.validate(schema, value);
+  const header = (wanted) =>
+    document.paths["/v1/queues/{queue}/jobs"].post.parameters.find(({ name }) => name === wanted).schema;
+  const body = (path) =>
+    document.paths[`/v1/queues/{queue}/${path}`].post.requestBody.content["application/json"].schema;
+  const fitting = (name, field) => [
+    fits(header(name), -1),
+    fits(body("batch"), { jobs: [{ [field]: -1 }] }),
+    fits(body("jobs/{id}/messages/{message}"), { value: 1, start: { body: 1, [field]: -1 } }),
+  ];
+  expect(fitting("eddy-delay-ms", "delayMs")).toEqual([true, true, true]);
+  expect(fitting("eddy-max-delay-ms", "maxDelayMs")).toEqual([false, false, false]);
+});
+
 /** Checks a response's status, its error code and its body. */
 function expectDescribed({ method, path, operation }: Described, { status, json, text }: Answer): void {
   const given = operation.responses[status];
