@@ -1,2 +1,2 @@
 /** The version of the package. A test keeps it equal to the one in package.json. */
-export const VERSION = "0.11.0";
+export const VERSION = "0.12.0";

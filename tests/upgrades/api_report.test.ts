@@ -21,6 +21,7 @@ test.each([
   ["8ee1cb49", "c71065dca2717ae993e4e3259aa41aca6ee8b048a4cf8075c17c7afa42e3b104"],
   ["32f92b50", "804aa4b2dcb182f00b4975dd41805736bcbddec60d20921b1292ef0ab606f2e9"],
   ["db390414", "8aed2188b0b605c09df80a6aedd6f0c1a832722081587416ef86120da20ecb15"],
+  ["8689419b", "29f9f2f7b30c2e73671a7646f6c168afc1ae17dadb1f22ab6e0c9390b4890f28"],
 ])("the report of release %s is unchanged", async (commit, checksum) => {
   const text = await Bun.file(join(API, "reports", `${commit}.txt`)).text();
   expect(Bun.SHA256.hash(text, "hex")).toBe(checksum);

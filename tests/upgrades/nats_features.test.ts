@@ -38,7 +38,7 @@ describe.each(sampleOf("nats").map(([commit]) => commit))("%s", (commit) => {
     const before = await configs();
     const { subjects } = before.find(({ name }) => name === "EDDY_JOBS_orders");
     // The streams of 0.7.0 and later must not change at all.
-    if (!["99d39dbd", "8ee1cb49", "32f92b50", "db390414"].includes(commit)) {
+    if (!["99d39dbd", "8ee1cb49", "32f92b50", "db390414", "8689419b"].includes(commit)) {
       subjects.push("eddy.jobs.orders.later.*.*.*.>", "eddy.jobs.orders.keys.*.line");
       before.push(expect.objectContaining({ name: "EDDY_STATE_orders" }));
     }

@@ -20,6 +20,7 @@ test.each([
   "8ee1cb49",
   "32f92b50",
   "db390414",
+  "8689419b",
 ])("the SQLite adapter of %s", async (commit) => {
   await using folder = await scratch();
   await Bun.$`git -C ${ROOT} archive ${commit} src adapters | tar -xC ${folder.path}`;

@@ -36,6 +36,7 @@ const RELEASES = [
   "8ee1cb49",
   "32f92b50",
   "db390414",
+  "8689419b",
 ];
 
 describe.each(RELEASES)("%s", (commit) => {

@@ -34,6 +34,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   "8ee1cb49": { sqlite: 85, objects: 84, redis: 90, nats: 87, postgres: 85, rabbitmq: 8 },
   "32f92b50": { sqlite: 85, objects: 84, redis: 90, nats: 88, postgres: 85, rabbitmq: 8 },
   db390414: { sqlite: 85, objects: 84, redis: 90, nats: 88, postgres: 85, rabbitmq: 8 },
+  "8689419b": { sqlite: 85, objects: 84, redis: 90, nats: 88, postgres: 85, rabbitmq: 8 },
 };
 
 /** True if the release also stores the cases of `workflow_cases.ts`. */
@@ -57,11 +58,11 @@ export function releasesOf(store: Store): [commit: string, cases: number][] {
  * stands for those from 8ee1cb49 on, whose own forms have the files `forms_*.test.ts`.
  */
 const STORED_FORMS: Readonly<Record<Store, readonly string[]>> = {
-  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "db390414"],
+  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "8689419b"],
   objects: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0"],
-  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0", "99d39dbd", "db390414"],
-  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "db390414"],
-  postgres: ["e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "db390414"],
+  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d", "23faddf0", "99d39dbd", "8689419b"],
+  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "99d39dbd", "8689419b"],
+  postgres: ["e183adf3", "2f20e1ae", "87c04888", "8cfdef4d", "23faddf0", "db390414", "8689419b"],
   rabbitmq: ["e183adf3", "23faddf0"],
 };
 
