@@ -209,6 +209,12 @@ export interface Enqueued {
   readonly id: string;
   /** True if the id was taken, so that the job was not added. */
   readonly duplicate: boolean;
+  /**
+   * Set for a duplicate if it has a key, and the id is taken by a job with another key. So an ended job's id
+   * remembers its key for as long as it is taken. A job with `"latest"` replaces no job of another key, and
+   * gets this answer too. If either key is missing or unknown, the job is a plain duplicate.
+   */
+  readonly isHeldByOtherKey?: true | undefined;
 }
 
 /** One delivery of a job to a worker. */
@@ -409,7 +415,10 @@ export interface KeepDone {
   readonly result?: string | undefined;
 }
 
-/** A job that a verdict or a save adds. */
+/**
+ * A job that a verdict, a save or a group adds. If another key holds its id, the broker leaves the holder as
+ * it is, and adds `withoutTakenId(job)` instead. See {@linkcode Enqueued.isHeldByOtherKey}.
+ */
 export interface FollowUp {
   readonly queue: string;
   readonly job: NewJob;
@@ -465,6 +474,11 @@ export interface ExchangeReply extends HistoryReply {
    * not read it. May be left out, and must be if such a job was cancelled or settled before.
    */
   readonly hasKept?: boolean | undefined;
+  /**
+   * The follow-ups of these settlements that were plain duplicates. The worker logs them. A broker that adds
+   * a follow-up only after its reply reports the duplicate as a warning of its own.
+   */
+  readonly duplicates?: readonly { readonly queue: string; readonly id: string }[] | undefined;
   /**
    * Messages about data that the broker could not keep, such as a job's result. The worker logs them. With
    * `isDead`, the job has become a dead letter, and the worker also calls `onError`.

@@ -13,6 +13,7 @@ const CODES = [
   "broker-failed",
   "broker-refused",
   "enqueue-failed",
+  "id-taken",
   "inbox-full",
   "invalid-body",
   "invalid-option",
@@ -376,6 +377,21 @@ export class InvalidBodyError extends TypeError {
     this.index = index;
     this.reason = reason;
     this.issues = issues;
+  }
+}
+
+/** A job was not stored, because a job of another key holds its id. */
+export class IdTakenError extends Error {
+  override name = "IdTakenError";
+  readonly code = "id-taken";
+  readonly queue: string;
+  /** The ids of the jobs that were refused. */
+  readonly ids: readonly string[];
+
+  constructor(message: string, queue: string, ids: readonly string[]) {
+    super(message);
+    this.queue = queue;
+    this.ids = ids;
   }
 }
 

@@ -100,6 +100,7 @@ export {
   ChildFailedError,
   EnqueueError,
   type ErrorCode,
+  IdTakenError,
   InboxFullError,
   InvalidBodyError,
   InvalidOptionError,

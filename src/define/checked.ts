@@ -48,7 +48,19 @@ export const INHERITED_HEADER = "eddy_inherited";
 /** The `Date` that was given as the job's delay, in Unix milliseconds. */
 export const DUE_HEADER = "eddy_due";
 
+/** The id that the job was given, but that a job of another key held. See `job/enqueue/taken_ids.ts`. */
+export const TAKEN_HEADER = "eddy_taken";
+
+/** The customer for whom `jobs.for(key)` or `/for/KEY` enqueued the job, stored like an id. */
+export const CUSTOMER_HEADER = "eddy_customer";
+
+/** An undo has enqueued the job, so a cancel by key spares it. */
+export const UNDO_HEADER = "eddy_undo";
+
 const MARKS = [
+  TAKEN_HEADER,
+  CUSTOMER_HEADER,
+  UNDO_HEADER,
   CASED_HEADER,
   INHERITED_HEADER,
   DUE_HEADER,

@@ -420,7 +420,7 @@ const SCHEDULE = shape<ScheduleDetails>({
   removed: v.optional(described(v.literal(true), "The worker's code no longer declares it")),
 });
 
-const ENQUEUED = shape<Enqueued>({
+const ENQUEUED = shape<Omit<Enqueued, "isHeldByOtherKey">>({
   id: text,
   duplicate: described(flag, "True if the id was taken, so that nothing was enqueued"),
 });

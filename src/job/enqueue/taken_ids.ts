@@ -1,0 +1,26 @@
+/**
+ * Jobs that meet an id which a job of another key holds, and have no caller to throw at.
+ *
+ * @module
+ */
+import type { NewJob } from "../../broker.ts";
+import { TAKEN_HEADER } from "../../define/checked.ts";
+import { hashOf } from "../../util/hash.ts";
+
+/**
+ * Returns the job to add in place of one whose id another key holds. A worker makes it a dead letter.
+ *
+ * Its id differs, so that lookups and cancels still find the holder. That id follows from the job, so that a
+ * repeated write adds it once.
+ */
+export function withoutTakenId(job: NewJob): NewJob {
+  const { unique: _unique, ...rest } = job;
+  const { id, key, body, headers } = job;
+  const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body;
+  return {
+    ...rest,
+    id: `taken-${hashOf(`${id}|${key}`, bytes)}`,
+    headers: { ...headers, [TAKEN_HEADER]: id },
+    delayMs: 0,
+  };
+}
