@@ -51,6 +51,7 @@ export class MemoryBroker implements Broker {
     "unseenSignals",
     "urgentSignals",
     "replacesDone",
+    "keyedIds",
     "groups",
     "history",
     "sharing",

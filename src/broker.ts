@@ -213,6 +213,9 @@ export interface Enqueued {
    * Set for a duplicate if it has a key, and the id is taken by a job with another key. So an ended job's id
    * remembers its key for as long as it is taken. A job with `"latest"` replaces no job of another key, and
    * gets this answer too. If either key is missing or unknown, the job is a plain duplicate.
+   *
+   * After a redrive or a retry, jobs of several keys may hold one id. A broker may then compare with any of
+   * them, but replaces none of another key. Needs `keyedIds`.
    */
   readonly isHeldByOtherKey?: true | undefined;
 }
@@ -404,7 +407,7 @@ export interface Save extends Commit<FollowUp> {
  *
  * A job that is done is never shown in place of a newer one with its id. So a broker forgets it, also for
  * `peek` and `signal`, when it adds a job with `dedupe` and that id, or cancels a group with such a pending
- * job. For the same reason, it forgets a job with `unique` at its ack if the next one waits already.
+ * job, unless their keys differ. For the same reason, it forgets a job with `unique` at its ack if the next one waits already.
  */
 export interface KeepDone {
   /** For how long, in milliseconds. */

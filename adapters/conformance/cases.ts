@@ -21,6 +21,7 @@ import { idCases } from "./cases/ids.ts";
 import { jobWatchCases } from "./cases/job_watch.ts";
 import { jobCases } from "./cases/jobs.ts";
 import { keyLimitCases } from "./cases/key_limits.ts";
+import { keyedIdCases } from "./cases/keyed_ids.ts";
 import { keyCases, uniqueCases } from "./cases/keys.ts";
 import { leaseCases } from "./cases/lease.ts";
 import { lifeCases } from "./cases/life.ts";
@@ -65,6 +66,7 @@ export const cases: readonly ConformanceCase[] = [
   ...unseenSignalCases,
   ...urgentSignalCases,
   ...replacesDoneCases,
+  ...keyedIdCases,
   ...deleteDeadCases,
   ...lifeCases,
   ...movingCases,

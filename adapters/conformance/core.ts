@@ -20,6 +20,7 @@ export {
   UNIQUE_LATEST,
   UNIQUE_UNTIL_STARTED,
 } from "../../src/doctor/cases/shared.ts";
+export { withoutTakenId } from "../../src/job/enqueue/taken_ids.ts";
 export { NO_MEMBERS, tiesOf, withHeader, writeMembership } from "../../src/job/groups/headers.ts";
 export { ackOfMember } from "../../src/job/groups/nesting.ts";
 export { toSavedFollowUp } from "../../src/job/saved.ts";

@@ -48,6 +48,7 @@ const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "unseenSignals",
   "urgentSignals",
   "replacesDone",
+  "keyedIds",
   "deleteDead",
   "dottedNames",
   "groups",

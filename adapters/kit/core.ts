@@ -32,7 +32,7 @@ export {
   hasExpired,
   sizesWithin,
 } from "../../src/job/enqueue/new_jobs.ts";
-export { withoutTakenId } from "../../src/job/enqueue/taken_ids.ts";
+export { isOtherKey, withoutTakenId } from "../../src/job/enqueue/taken_ids.ts";
 export {
   NO_MEMBERS,
   readCounts,

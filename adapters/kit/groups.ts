@@ -51,8 +51,8 @@ export interface GroupStorage {
   delete(group: GroupRecord): void;
   /** Adds a job. The broker also applies {@linkcode messagesOfNew}, as for any other job. */
   add(followUp: FollowUp): void;
-  /** Forgets the job that is done and has this id. Called when a newer, pending one is cancelled. */
-  forgetDone(queue: string, id: string): void;
+  /** Forgets the job that is done and has this id, unless it has another key. A newer one was cancelled. */
+  forgetDone(queue: string, id: string, key: string | undefined): void;
   /**
    * Returns false for a message to the queue at hand. Delivers any other later, once and in order. Left out
    * if all queues are in one database.
@@ -209,7 +209,7 @@ function cancel(storage: GroupStorage, group: GroupRecord): readonly GroupMessag
   const { id, home } = group;
   if (group.hasCopy) return [{ kind: "cancel", queue: group.whenDone.queue, id }];
   const { queue, job } = group.whenDone;
-  if (job.dedupe) storage.forgetDone(queue, job.id);
+  if (job.dedupe) storage.forgetDone(queue, job.id, job.key);
   const toOuter = messagesOf(group.outer, "cancelled");
   return home === undefined ? toOuter : [...toOuter, { kind: "forget", queue: home, id }];
 }

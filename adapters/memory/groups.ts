@@ -19,7 +19,7 @@ interface GroupsDeps {
   /** Returns the groups of any queue. */
   groupsOf(queue: string): MemoryGroups;
   add(followUp: FollowUp): void;
-  forgetDone(queue: string, id: string): void;
+  forgetDone: GroupStorage["forgetDone"];
   wallNow(): number;
 }
 

@@ -12,6 +12,7 @@ import type {
   GroupChange,
   GroupQuery,
   JobListener,
+  JobRef,
   JobState,
   KeyLimit,
   LimitedKey,
@@ -96,12 +97,19 @@ export class MemoryQueue implements BrokerQueue {
 
   async exchange(request: ExchangeRequest): Promise<ExchangeReply> {
     const at = this.#connection.at();
-    const settled = this.#store.settle(request.settle, at);
+    const duplicates: JobRef[] = [];
+    const settled = this.#store.settle(request.settle, at, duplicates);
     const renewed = this.#renew(request.renew, at);
     if (request.remember !== undefined) this.#store.remember(request.remember);
     const history = request.history && writeHistory(this.#store.history, request.history);
     const claimed = request.claim && this.#claim(request.claim, at);
-    return { settled, renewed, claimed, ...(history && { history }) };
+    return {
+      settled,
+      renewed,
+      claimed,
+      ...(history && { history }),
+      ...(duplicates.length > 0 && { duplicates }),
+    };
   }
 
   async abandon(leaseIds: readonly string[]): Promise<void> {

@@ -5,6 +5,7 @@ import type {
   Delivery,
   Enqueued,
   FollowUp,
+  JobRef,
   JobState,
   KeyLimit,
   LimitedKey,
@@ -20,12 +21,13 @@ import type {
   SettleResult,
 } from "../../src/broker.ts";
 import { MAX_LIMITED_KEYS } from "../../src/broker.ts";
-import { hasRate, isUnfinished, NOT_DONE, searchFor } from "../kit/core.ts";
+import { hasRate, isOtherKey, isUnfinished, NOT_DONE, searchFor, withoutTakenId } from "../kit/core.ts";
 import { markExpired, willBeDropped } from "../kit/expiry.ts";
 import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
 import { lacksSave } from "../kit/lost_saves.ts";
 import { hasUnseen, isUrgent } from "../kit/messages.ts";
+import { type Outcome, toEnqueued } from "../kit/outcomes.ts";
 import { overdueOf } from "../kit/overdue.ts";
 import { type RecentDeliveries, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
@@ -56,7 +58,7 @@ export interface Instant {
 }
 
 /** Shared by nearly all requests, because each is remembered for minutes. */
-const NO_DUPLICATES: readonly boolean[] = [];
+const NO_DUPLICATES: readonly Outcome[] = [];
 
 const NO_FOLLOW_UPS: readonly FollowUp[] = [];
 
@@ -82,7 +84,7 @@ export class QueueStore {
   /** The jobs that got an urgent signal under a rate. Some may have lost it, or have ended. */
   readonly #urged = new Set<MemoryJob>();
   readonly #ids = new HeldIds();
-  readonly #enqueues = new RememberedIds<readonly boolean[]>(REMEMBER_REQUEST_MS, NO_DUPLICATES);
+  readonly #enqueues = new RememberedIds<readonly Outcome[]>(REMEMBER_REQUEST_MS, NO_DUPLICATES);
   readonly #done = new DoneJobs();
   readonly groups: MemoryGroups;
   readonly signals: MemorySignals;
@@ -111,7 +113,10 @@ export class QueueStore {
     this.groups = new MemoryGroups({
       groupsOf: (name) => queue(name).groups,
       add: (followUp) => queue(followUp.queue).#follow(followUp, at()),
-      forgetDone: (name, id) => queue(name).#forgetDone(id),
+      forgetDone: (name, id, key) => {
+        const store = queue(name);
+        if (!isOtherKey(key, store.#done.get(id, at().now)?.key)) store.#forgetDone(id);
+      },
       wallNow: () => at().wall,
     });
     this.signals = new MemorySignals({
@@ -134,19 +139,16 @@ export class QueueStore {
 
   enqueue(requestId: string, jobs: readonly NewJob[], at: Instant, windowMs: number): Enqueued[] {
     this.#enqueues.keepFor(windowMs);
-    const before = this.#enqueues.get(requestId, at.now);
-    if (before !== undefined) {
-      return jobs.map((job, i) => ({ id: job.id, duplicate: before[i] ?? false }));
+    let outcomes = this.#enqueues.get(requestId, at.now);
+    if (outcomes === undefined) {
+      outcomes = jobs.map((job) => this.#addUnlessTaken(job, at, windowMs));
+      this.#enqueues.set(
+        requestId,
+        outcomes.every((one) => one === "added") ? NO_DUPLICATES : outcomes,
+        at.now,
+      );
     }
-    const answers: Enqueued[] = [];
-    for (const job of jobs) {
-      answers.push({ id: job.id, duplicate: !this.#addUnlessTaken(job, at, windowMs) });
-    }
-    const duplicates = answers.some(({ duplicate }) => duplicate)
-      ? answers.map(({ duplicate }) => duplicate)
-      : NO_DUPLICATES;
-    this.#enqueues.set(requestId, duplicates, at.now);
-    return answers;
+    return jobs.map(({ id }, index) => toEnqueued(id, outcomes[index]));
   }
 
   claim(request: ClaimRequest, at: Instant, leaseMs: number): ClaimReply {
@@ -178,13 +180,14 @@ export class QueueStore {
     windowMs: number,
   ): boolean {
     if (!this.records.write(writes, at.now)) return false;
-    for (const job of jobs) this.#addUnlessTaken(job, at, windowMs);
+    for (const job of jobs) this.#follow({ job, dedupeWindowMs: windowMs }, at);
     this.#news();
     return true;
   }
 
-  settle(settlements: readonly Settlement[], at: Instant): SettleResult[] {
-    const results = settlements.map((settlement) => this.#settle(settlement, at));
+  /** @param duplicates gets the follow-ups that were plain duplicates. */
+  settle(settlements: readonly Settlement[], at: Instant, duplicates?: JobRef[]): SettleResult[] {
+    const results = settlements.map((settlement) => this.#settle(settlement, at, duplicates));
     if (!this.jobListeners.isEmpty)
       for (const { delivery, verdict } of settlements) this.jobListeners.notify(delivery.id, isEnd(verdict));
     return results;
@@ -300,11 +303,11 @@ export class QueueStore {
       this.#ready.clear();
     }
     for (const job of cleared) {
-      this.#ids.free(job, false, now);
+      this.#ids.free(job);
       this.#endTurn(job, false, now);
     }
     const dead = states.includes("dead") ? this.#dead.take(this.#dead.size, () => true) : [];
-    for (const job of dead) this.#ids.free(job, true, now);
+    for (const job of dead) this.#ids.free(job);
     for (const job of [...cleared, ...dead]) this.#index.delete(job);
     for (const job of cleared) this.groups.count(job, "cancelled");
     for (const job of dead) this.groups.count(job, "discarded");
@@ -344,7 +347,7 @@ export class QueueStore {
     if (state === "ready" || state === "delayed") this.#deleteWaiting(job, now);
     else {
       this.#index.delete(job);
-      this.#ids.free(job, state === "dead" || job.unique !== undefined, now);
+      this.#ids.free(job);
       if (job.place instanceof MemoryLease) {
         this.#leases.cancel(job.place, job);
         this.#notify(id);
@@ -363,7 +366,7 @@ export class QueueStore {
   forget(id: string, now: number): boolean {
     if (this.#done.get(id, now) === undefined) return false;
     this.#forgetDone(id);
-    this.#ids.endWindow(id, now);
+    this.#ids.endWindow(id);
     return true;
   }
 
@@ -411,27 +414,40 @@ export class QueueStore {
     return () => this.#cancelListeners.delete(listener);
   }
 
-  /** Adds the job of an ack. That of a group is added with the group's last ack. */
-  #follow({ job, dedupeWindowMs, group }: FollowUp, at: Instant): void {
+  /** Adds a job that has no caller. That of a group is added with the group's last ack. */
+  #follow({ job, dedupeWindowMs, group }: Omit<FollowUp, "queue">, at: Instant): Outcome | undefined {
     if (group !== undefined) {
       const acked = (this.#acks.get(group.id, at.now) ?? 0) + 1;
-      if (acked < group.size) return this.#acks.set(group.id, acked, at.now);
+      if (acked < group.size) return void this.#acks.set(group.id, acked, at.now);
       this.#acks.delete(group.id);
     }
-    this.#addUnlessTaken(job, at, dedupeWindowMs);
+    const outcome = this.#addUnlessTaken(job, at, dedupeWindowMs);
+    if (outcome === "otherKey") this.#addUnlessTaken(withoutTakenId(job), at, dedupeWindowMs);
+    return outcome;
   }
 
-  /** Returns false if the id is taken. */
-  #addUnlessTaken(job: NewJob, at: Instant, windowMs: number): boolean {
+  #addUnlessTaken(job: NewJob, at: Instant, windowMs: number): Outcome {
+    if (job.dedupe && this.#isHeldByOtherKey(job, at.now)) return "otherKey";
     if (job.unique === "latest" && !this.#ids.isHeldUntilEnd(job.id)) this.#replace(job.id, at.now);
     const isNew = job.replacesDone
-      ? this.#index.get(job.id).length === 0 &&
-        (this.#done.get(job.id, at.now)?.doneAt ?? 0) <= job.replacesDone.doneAt
+      ? this.#outlasting(job, at.now).length === 0
       : !(job.dedupe && this.#ids.isTaken(job.id, at.now));
     if (isNew && job.dedupe) this.#forgetDone(job.id);
     if (isNew) this.#add(job, at, windowMs);
     this.groups.apply(messagesOfNew(job, isNew));
-    return isNew;
+    return isNew ? "added" : "duplicate";
+  }
+
+  #isHeldByOtherKey(job: NewJob, now: number): boolean {
+    const holders = [...this.#ids.holdersOf(job.id, now), ...this.#outlasting(job, now)];
+    return holders.some(({ key }) => isOtherKey(key, job.key));
+  }
+
+  /** Returns the jobs that keep out one with `replacesDone`. */
+  #outlasting({ id, replacesDone }: NewJob, now: number): readonly Pick<NewJob, "key">[] {
+    if (replacesDone === undefined) return [];
+    const done = this.#done.get(id, now);
+    return [...this.#index.get(id), ...(done && (done.doneAt ?? 0) > replacesDone.doneAt ? [done] : [])];
   }
 
   /** Forgets the job that is done and has this id, so that it is not taken for a newer one. */
@@ -457,7 +473,7 @@ export class QueueStore {
   #deleteWaiting(job: MemoryJob, now: number): void {
     this.#unqueue(job);
     this.#index.delete(job);
-    this.#ids.free(job, false, now);
+    this.#ids.free(job);
     this.#endTurn(job, false, now);
   }
 
@@ -600,7 +616,7 @@ export class QueueStore {
         jobs.push(job);
         bytes += readyJobSize(job);
         job.attempts += 1;
-        this.#ids.start(job, now);
+        this.#ids.start(job);
         if (job.key === undefined) continue;
         this.#turns.claimed(job, now);
         this.#callNext(job.key, now);
@@ -620,7 +636,7 @@ export class QueueStore {
       if (this.#urgentAt(job, now) <= now && job.place !== "delayed" && !(job.place instanceof MemoryLease)) {
         this.#unqueue(job);
         job.attempts += 1;
-        this.#ids.start(job, now);
+        this.#ids.start(job);
         if (job.key === undefined) return job;
         this.#turns.claimedEarly(job);
         this.#callNext(job.key, now);
@@ -702,7 +718,7 @@ export class QueueStore {
     return next === Infinity ? undefined : Math.max(0, next - now);
   }
 
-  #settle({ delivery, verdict }: Settlement, at: Instant): SettleResult {
+  #settle({ delivery, verdict }: Settlement, at: Instant, duplicates?: JobRef[]): SettleResult {
     const { now } = at;
     const slot = Number(delivery.token);
     const lease = this.#leases.get(delivery.leaseId);
@@ -773,8 +789,10 @@ export class QueueStore {
         this.groups.count(job, "dead");
         break;
     }
-    for (const followUp of verdict.enqueue ?? NO_FOLLOW_UPS)
-      this.#queue(followUp.queue).#follow(followUp, at);
+    for (const followUp of verdict.enqueue ?? NO_FOLLOW_UPS) {
+      const { queue, job } = followUp;
+      if (this.#queue(queue).#follow(followUp, at) === "duplicate") duplicates?.push({ queue, id: job.id });
+    }
     if (verdict.kind === "ack" && verdict.member !== undefined) this.groups.count(job, verdict.member);
     if (verdict.messages !== undefined) this.signals.send(job.id, verdict.messages);
     return result;

@@ -44,6 +44,7 @@ import type { RecordMethods } from "./records.ts";
  * - `unseenSignals`: a job cannot end over a signal that its worker has not seen. See `Commit.seen`.
  * - `urgentSignals`: a signal can let its job past the rates. See `URGENT` in `port/signals.ts`.
  * - `replacesDone`: {@linkcode NewJob.replacesDone} works.
+ * - `keyedIds`: a taken id knows its key. See {@linkcode Enqueued.isHeldByOtherKey}.
  * - `unique`: {@linkcode NewJob.unique} works.
  * - `limits`: the rules `running` and `rate` work, and a queue can be paused for a time.
  * - `rate`: like `limits`, but without `running`. An adapter with `limits` need not list it.
@@ -79,6 +80,7 @@ export type Capability =
   | "unseenSignals"
   | "urgentSignals"
   | "replacesDone"
+  | "keyedIds"
   | "unique"
   | "limits"
   | "rate"

@@ -85,6 +85,7 @@ export interface RecordMethods<NewJob> {
   /**
    * Writes records with different names, enqueues up to `maxEnqueue` jobs, and wakes the queue's watches.
    * Returns false and changes nothing if a record does not have its `ifVersion`. So does a repeated call.
+   * A job whose id another key holds is treated as a `FollowUp` is.
    *
    * Without `atomic`, an adapter checks all versions, enqueues the jobs, and then writes the records in
    * order. It may stop halfway, because the jobs have `dedupe` and the caller reads again.

@@ -7,6 +7,11 @@ import type { NewJob } from "../../broker.ts";
 import { TAKEN_HEADER } from "../../define/checked.ts";
 import { hashOf } from "../../util/hash.ts";
 
+/** True if both keys are known, and differ. */
+export function isOtherKey(one: string | null | undefined, other: string | null | undefined): boolean {
+  return Boolean(one && other) && one !== other;
+}
+
 /**
  * Returns the job to add in place of one whose id another key holds. A worker makes it a dead letter.
  *
@@ -22,5 +27,7 @@ export function withoutTakenId(job: NewJob): NewJob {
     id: `taken-${hashOf(`${id}|${key}`, bytes)}`,
     headers: { ...headers, [TAKEN_HEADER]: id },
     delayMs: 0,
+    // They would list it under the holder's id.
+    ...(job.records && { records: [] }),
   };
 }

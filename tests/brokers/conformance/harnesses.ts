@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 359,
-  sqlite: 373,
-  redis: 373,
-  postgres: 373,
-  nats: 304,
+  memory: 373,
+  sqlite: 387,
+  redis: 387,
+  postgres: 387,
+  nats: 317,
   rabbitmq: 98,
 } as const;
 
@@ -123,6 +123,7 @@ export function rabbitMqHarness(start: () => Promise<EngineUnderTest>): Harness 
       followUps: "RabbitMQ cannot ack and publish in one step",
       keepDone: "RabbitMQ deletes a message with its ack",
       keys: "RabbitMQ delivers messages in their order",
+      keyedIds: "RabbitMQ does not know the ids of its messages",
       lastingIds: "RabbitMQ does not know the ids of its messages",
       limits: "RabbitMQ cannot limit deliveries over time",
       maxBytes: "RabbitMQ only counts messages",
