@@ -1,0 +1,31 @@
+/**
+ * Gives a bare name, such as `queue("payments")`, the meaning that it has in the app.
+ *
+ * @module
+ */
+
+import type { QueueRef } from "./enqueue_options.ts";
+import { copyOfQueue, hasPlainHandler, isWorkflow } from "./handler_kinds.ts";
+import { queue as defineQueue } from "./queue.ts";
+
+/** Returns the definition that a queue stands for. Returns anything that is no queue as it is. */
+export type Declared = <Queue>(queue: Queue) => Queue;
+
+/**
+ * A queue without options is the app's queue of that name. One that states only a schema or a codec gets the
+ * app's `dedupeWindow`.
+ *
+ * @param find returns the app's definition of a name.
+ */
+export function declaredBy(find: (name: string) => QueueRef | undefined): Declared {
+  return <Queue>(queue: Queue): Queue => {
+    const given = Object(queue) as QueueRef;
+    if (typeof given.name !== "string" || isWorkflow(given) || hasPlainHandler(given)) return queue;
+    const own = find(given.name);
+    if (own === undefined) return queue;
+    const bare = defineQueue(own.name);
+    if (given.dedupeWindowMs !== bare.dedupeWindowMs) return queue;
+    const isBare = given.schema === undefined && given.codec === bare.codec;
+    return (isBare ? own : copyOfQueue(given, { dedupeWindowMs: own.dedupeWindowMs })) as Queue;
+  };
+}
