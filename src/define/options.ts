@@ -29,6 +29,7 @@ import {
 } from "../util/validate.ts";
 import { BACKOFF_DURATIONS, type BackoffFunction, type BackoffOptions } from "./backoff_options.ts";
 import type { CreateContext } from "./context.ts";
+import type { Declared } from "./declared.ts";
 import type { QueueRef } from "./enqueue_options.ts";
 import type { Job } from "./job.ts";
 import type { WorkerSchedules } from "./schedule.ts";
@@ -276,6 +277,8 @@ export interface ResolvedOptions {
   readonly headersFrom?: ((job: CreatingJob) => Readonly<Record<string, string>>) | undefined;
   /** @internal Called with each queue that the handler enqueues to. */
   readonly warnIfUndeclared?: ((queue: Pick<QueueRef, "name">) => void) | undefined;
+  /** @internal Resolves the bare names that the handler enqueues to. */
+  readonly declared?: Declared | undefined;
   readonly claimAhead: boolean;
   /** @internal False if only a worker may claim ahead. */
   readonly claimAheadInDrains: boolean;
