@@ -46,18 +46,43 @@ interface JobBody {
   readonly body?: unknown;
 }
 
-/** Returns the same body in each replay, although its schema may use the clock or randomness. */
+/**
+ * Returns the same body in each replay, although its schema may use the clock or randomness. A field that a
+ * deploy has added to the schema is added once, and then stays the same too.
+ */
 async function bodyOf(queue: QueueRef, job: JobBody, journal: Journal, at: number): Promise<ReadBody> {
   const { body, parsed } = journal;
   const raw = body === undefined ? job.delivery.body : (decodeValue(body) as RawBody);
-  if (parsed !== undefined && parsed.parts === undefined)
-    return { value: parsed.value === undefined ? decodeBody(queue.codec, raw) : decodeValue(parsed.value) };
   const isChecked = body === undefined && job.body !== undefined && !(queue.schema && isRun(job.delivery));
   const read: ReadBody = isChecked ? { value: job.body } : await readBody(queue, raw);
+  const store = (value: unknown): void => journal.add({ type: "body", at, ...storedForm(value, raw) });
+  if (parsed !== undefined && parsed.parts === undefined) {
+    const value = parsed.value === undefined ? decodeBody(queue.codec, raw) : decodeValue(parsed.value);
+    if (queue.schema && read.fault === undefined && addNewFields(value, read.value)) store(value);
+    return { value };
+  }
   if (read.fault !== undefined || queue.schema === undefined) return read;
-  if (parsed?.parts !== undefined) restore(read.value, parsed.parts);
-  else journal.add({ type: "body", at, ...storedForm(read.value, raw) });
+  if (parsed?.parts === undefined || restore(read.value, parsed.parts)) store(read.value);
   return read;
+}
+
+/** Copies the fields that only `fresh` has into `stored`, at any depth. Returns true if there were any. */
+function addNewFields(stored: unknown, fresh: unknown, seen = new Set<unknown>()): boolean {
+  const areLists = Array.isArray(stored) && Array.isArray(fresh) && stored.length === fresh.length;
+  if (!(areLists || (isPlainObject(stored) && isPlainObject(fresh))) || seen.has(stored)) return false;
+  seen.add(stored);
+  const fields = stored as Record<string, unknown>;
+  let hasAdded = false;
+  for (const [name, value] of Object.entries(fresh as object)) {
+    const isNew = !Object.hasOwn(fields, name);
+    if (isNew) fields[name] = value;
+    hasAdded = isNew || addNewFields(fields[name], value, seen) || hasAdded;
+  }
+  return hasAdded;
+}
+
+function isPlainObject(value: unknown): boolean {
+  return Object.getPrototypeOf(value ?? 0) === Object.prototype;
 }
 
 function storedForm(body: unknown, raw: RawBody): ParsedBody {
@@ -75,11 +100,19 @@ function partsOf(outer: unknown, path: readonly string[], seen: Set<unknown>): P
   });
 }
 
-/** Only the schema can make instances. So it has run again, and its result gets the data of the first. */
-function restore(body: unknown, parts: Parts): void {
-  for (const [path, value] of parts) {
+/**
+ * Only the schema can make instances. So it has run again, and its result gets the data of the first. Returns
+ * true if that result has new fields.
+ */
+function restore(body: unknown, parts: Parts): boolean {
+  let hasNewFields = false;
+  for (const [path, text] of parts) {
     const outer = Object(path.slice(0, -1).reduce((part, name) => Object(part)[name], body));
     const name = path.at(-1) as string;
-    if (encodeExactly(outer[name]) !== value) outer[name] = decodeValue(value);
+    if (encodeExactly(outer[name]) === text) continue;
+    const value = decodeValue(text);
+    hasNewFields = addNewFields(value, outer[name]) || hasNewFields;
+    outer[name] = value;
   }
+  return hasNewFields || partsOf(body, [], new Set()).length > parts.length;
 }
