@@ -4,11 +4,12 @@
  * @module
  */
 import * as v from "valibot";
+import { InvalidOptionError } from "../errors.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
 import { callable, flag, invalid, isRecord, options, validate, validateValue } from "../util/validate.ts";
 import type { QueueName } from "./enqueue_options.ts";
 import type { HandlerOptionsInput } from "./handler_durations.ts";
-import { type ResolvedOptions, resolveStepOptions } from "./options.ts";
+import { type HandlerOptions, type ResolvedOptions, resolveStepOptions } from "./options.ts";
 import type { Run, RunStepOptions } from "./run.ts";
 
 export interface WorkflowOptions
@@ -105,6 +106,18 @@ export function resolveWorkflow(
     : keepDone;
   // One more delivery lets the engine name the work that such a run leaves.
   return { workflow, options: { ...rest, concurrency, maxAttempts: MAX_CRASHES + 1, keepDone: kept } };
+}
+
+/** @throws {InvalidOptionError} if the queue's `dedupeWindow` ends while a run's record still holds its id. */
+export function assertWindowCounts(
+  windowMs: number,
+  { keepDone }: Pick<HandlerOptions, "keepDone">,
+  purpose: string,
+): void {
+  if (windowMs < (keepDone?.forMs ?? 0))
+    throw new InvalidOptionError(
+      `The dedupeWindow ${purpose} would have no effect, because a run keeps its id for as long as keepDone keeps the run, by default 7 days. Remove dedupeWindow, or give the workflow keepDone: { for } with the same time`,
+    );
 }
 
 /** Checks a step's options, and fills in those of its workflow. */

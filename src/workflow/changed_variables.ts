@@ -40,6 +40,21 @@ export function newlyChangedVariable(workflow: Fn, step: Fn): string | undefined
   return changedVariable(textOf(workflow), source);
 }
 
+/** The finding for each step's source text, for each workflow's function. */
+const findings = new WeakMap<Fn, Map<string, string | undefined>>();
+
+/** Returns why a replay must not skip this step, or undefined if no write of the step is known. */
+export function lostWrite(workflow: Fn, step: Fn, name: string): string | undefined {
+  const [steps, source] = [findings.get(workflow) ?? new Map<string, string | undefined>(), textOf(step)];
+  if (!steps.has(source))
+    findings.set(workflow, steps.set(source, changedVariable(textOf(workflow), source)));
+  const variable = steps.get(source);
+  return (
+    variable &&
+    `Step "${name}" changes the variable ${variable}, and a replay has lost that change. Return the value from the step instead. This run has not saved the value, so restart it from that step if later code needs it`
+  );
+}
+
 /** Returns the name of a variable that the workflow declares, and that a step written inside it changes. */
 export function changedVariable(workflow: string, step: string): string | undefined {
   if (Math.max(workflow.length, step.length) > MAX_SOURCE_LENGTH) return undefined;
