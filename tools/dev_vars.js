@@ -4,9 +4,10 @@
  *
  * @module
  */
+import { randomUUID } from "node:crypto";
 import { existsSync, writeFileSync } from "node:fs";
 import { sep } from "node:path";
 import process from "node:process";
 
 const isDependency = process.cwd().split(sep).includes("node_modules");
-if (!isDependency && !existsSync(".dev.vars")) writeFileSync(".dev.vars", "EDDY_TOKEN=dev\n");
+if (!isDependency && !existsSync(".dev.vars")) writeFileSync(".dev.vars", `EDDY_TOKEN=${randomUUID()}\n`);

@@ -1,11 +1,8 @@
 import { createJobs, queue } from "eddy/app";
 
-export const greetings = queue<{ name: string }>("greetings").handle(
-  (job) => {
-    job.log.info(`Hello, ${job.body.name}!`);
-  },
-  { maxAttempts: 40 }, // Retries for over an hour.
-);
+export const greetings = queue<{ name: string }>("greetings").handle((job) => {
+  job.log.info(`Hello, ${job.body.name}!`);
+});
 
 export const jobs = createJobs({ queues: [greetings] });
 const dashboard = jobs.dashboard(); // It asks for EDDY_TOKEN.

@@ -102,7 +102,7 @@ export default defineCommand({
     else await writeFile(join(folder, "AGENTS.md"), agents);
     if (template.startsWith("workers")) {
       const secrets = await readFile(join(folder, ".dev.vars.example"), "utf8");
-      await writeFile(join(folder, ".dev.vars"), secrets.replace("EDDY_TOKEN=", "EDDY_TOKEN=dev"));
+      await writeFile(join(folder, ".dev.vars"), secrets.replace("EDDY_TOKEN=", `$&${crypto.randomUUID()}`));
     }
     await installFrom(file, manifest);
     io.out(`The project has its own copy of Eddy: ${file}`);
