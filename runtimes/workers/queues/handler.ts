@@ -16,7 +16,7 @@ import { type DefinitionSource, definitionOf } from "../definition.ts";
 import type { InvocationOptions } from "../invocations.ts";
 import type { InvocationContext, MessageBatch, QueueBinding } from "../types.ts";
 import { LONGEST_DELAY_S } from "./broker.ts";
-import { BATCH_BROKER, batchLimits, copyOfMessage, PushedJobs } from "./pushed_jobs.ts";
+import { BATCH_BROKER, batchLimits, copyOfMessage, type DeadLetterPlace, PushedJobs } from "./pushed_jobs.ts";
 import { RETENTION_FIELDS, Retention, type RetentionOptions } from "./retention.ts";
 
 export interface QueueHandlerOptions<Env>
@@ -28,12 +28,12 @@ export interface QueueHandlerOptions<Env>
    */
   readonly maxRetries?: number;
   /**
-   * Returns the binding of the queue for dead letters. By default Cloudflare moves them when it has delivered
-   * them `max_retries` more times.
+   * Returns the binding of the queue for dead letters. `"dead_letter_queue"` says that the consumer has that
+   * setting. Cloudflare then moves a failed job there, after it has delivered it `max_retries` times again.
    *
    * @param queue The name of the job's queue in the definition.
    */
-  readonly deadLetters?: (env: Env, queue: string) => QueueBinding | undefined;
+  readonly deadLetters: "dead_letter_queue" | ((env: Env, queue: string) => DeadLetterPlace);
   /**
    * Returns the queues whose dead letters outlast the retention period, by their names at Cloudflare: `{
    * "dead-emails": env.DEAD_EMAILS }`. The Worker has to be their consumer.
@@ -48,21 +48,27 @@ export interface QueueHandlerOptions<Env>
   readonly on?: EventListener;
 }
 
+const NO_PLACE =
+  "Cloudflare deletes failed jobs that have no place to go. Pass a function that returns a queue's binding, " +
+  'or "dead_letter_queue" if the consumer has that setting';
+
 /**
  * Returns the `queue` entry point of a Worker.
  *
  * @example
  * ```ts
- * export default { queue: createQueueHandler<Env>({ definition: worker }) };
+ * export default { queue: createQueueHandler<Env>({ definition: worker, deadLetters: (env) => env.DEAD }) };
  * ```
  *
- * @throws {InvalidOptionError} if the definition needs something that Cloudflare Queues does not have. If the
- * definition is a function, the first batch throws it.
+ * @throws {InvalidOptionError} without `deadLetters`, or if the definition needs something that Cloudflare
+ * Queues does not have. If the definition is a function, the first batch throws for it.
  */
 export function createQueueHandler<Env>(
   options: QueueHandlerOptions<Env>,
 ): (batch: MessageBatch, env: Env, ctx: InvocationContext) => Promise<void> {
   const { plan, limits, on, deadLetters, queueNames = {} } = options;
+  if (typeof deadLetters !== "function" && deadLetters !== "dead_letter_queue")
+    throw invalid("deadLetters", deadLetters, "for a queue handler", NO_PLACE);
   const maxRetries = validateValue("maxRetries", whole(0, 100), options.maxRetries ?? 3);
   const retentionMs = validateValue("retentionMs", RETENTION_FIELDS.retentionMs, options.retentionMs);
   const retention = new Retention({ plan, retentionMs });
@@ -82,9 +88,9 @@ export function createQueueHandler<Env>(
       throw invalid("queue", name, "from Cloudflare Queues", why);
     }
     const maxAttempts = Math.min(queue.options.maxAttempts, maxRetries + 1);
-    const binding = deadLetters?.(env, name);
-    const areKept = Object.values(kept).some((one) => one === binding);
-    const jobs = new PushedJobs(batch, { queue, maxRetries, deadLetters: binding, areKept, retention, log });
+    const place = typeof deadLetters === "function" ? deadLetters(env, name) : deadLetters;
+    const areKept = Object.values(kept).some((one) => one === place);
+    const jobs = new PushedJobs(batch, { queue, maxRetries, deadLetters: place, areKept, retention, log });
     const worker = { ...definition, queues: [{ ...queue, options: { ...queue.options, maxAttempts } }] };
     const platform = workersPlatform({ ctx, plan, trigger: "queue", limits });
     // Cloudflare delivers retries in later batches, and has chosen the size of this one.

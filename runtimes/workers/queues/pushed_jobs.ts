@@ -23,8 +23,6 @@ import type { MessageBatch, MessageToSend, QueueBinding, QueueMessage } from "..
 import { CLOUDFLARE_QUEUES, LONGEST_DELAY_S, MAX_MESSAGES } from "./broker.ts";
 import type { Retention } from "./retention.ts";
 
-const LEFT_TO_CLOUDFLARE =
-  "The job failed for good, but there is no deadLetters queue to move it to. Cloudflare delivers it until max_retries is reached. Then it moves the job to the consumer's dead_letter_queue, or deletes it if there is none";
 const EXPIRING =
   "Cloudflare would delete the job before its next attempt, so it becomes a dead letter. If its queue keeps messages for longer, set plan or retentionMs";
 const SHORTENED =
@@ -50,13 +48,15 @@ export function batchLimits({ options }: WorkerQueue): BrokerLimits {
   return { maxBatch: MAX_MESSAGES, maxEnqueue: 0, maxInFlight, maxBodyBytes: 0, leaseMs };
 }
 
+/** A queue that Eddy moves dead letters to, or the consumer's setting by which Cloudflare moves them. */
+export type DeadLetterPlace = QueueBinding | "dead_letter_queue";
+
 interface PushedJobsOptions {
   /** Receives the jobs. */
   readonly queue: WorkerQueue;
   /** How often Cloudflare delivers a job again. */
   readonly maxRetries: number;
-  /** Undefined if Cloudflare moves the dead letters. */
-  readonly deadLetters: QueueBinding | undefined;
+  readonly deadLetters: DeadLetterPlace;
   /** True if the Worker renews the messages in `deadLetters`. */
   readonly areKept: boolean;
   readonly retention: Retention;
@@ -141,16 +141,14 @@ export class PushedJobs implements BrokerQueue {
 
   #endAsDeadLetter(message: QueueMessage): void {
     const { deadLetters } = this.#options;
-    if (deadLetters !== undefined) {
-      this.#leaving.push(this.#move(message, deadLetters));
-      return;
-    }
-    this.#report(message, LEFT_TO_CLOUDFLARE);
-    message.retry({ delaySeconds: 0 });
+    if (deadLetters === "dead_letter_queue") message.retry({ delaySeconds: 0 });
+    else this.#leaving.push(this.#move(message, deadLetters));
   }
 
   async #move(message: QueueMessage, deadLetters: QueueBinding): Promise<void> {
     try {
+      // Refusing the whole batch instead would make Cloudflare delete healthy jobs too.
+      if (!deadLetters) throw new Error("deadLetters returned no binding");
       await deadLetters.sendBatch([copyOfMessage(message)]);
       message.ack();
       if (!this.#options.areKept) this.#report(message, NOT_KEPT, "warn");
