@@ -4,7 +4,7 @@
  * @module
  */
 import { InvalidOptionError } from "../src/errors.ts";
-import { isLoopbackHost } from "../src/http/auth.ts";
+import { isLoopbackHost } from "../src/util/loopback.ts";
 import { invalid } from "../src/util/validate.ts";
 
 export interface Address {

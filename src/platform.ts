@@ -108,6 +108,8 @@ export interface Platform {
     | undefined;
   /** @internal Checks the runtime and its host, for `eddy doctor`. */
   readonly inspect?: (() => Promise<readonly Finding[]>) | undefined;
+  /** @internal Returns why the process, or on Workers this request, counts as production. Else undefined. */
+  readonly productionSign?: ((request?: Request) => string | undefined) | undefined;
   /** True where the clock stands still while code computes and moves only at I/O (Workers in production). */
   readonly clockStopsDuringCpu: boolean;
 }

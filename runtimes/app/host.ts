@@ -75,6 +75,8 @@ export interface Host extends WorkMethods {
   drainInBackground(options: Pick<DrainOptions, "budget" | "queues">, via?: DrainFunction): Promise<void>;
   /** Keeps the invocation alive after its response. Returns false if the host offers no way to. */
   waitUntil(work: Promise<unknown>): boolean;
+  /** @throws {InvalidOptionError} if this deployment is a preview, whose jobs production would run. */
+  assertMayChange?(): void;
   /** False if the jobs run without drains, or must not run in this deployment. */
   needsWake(): boolean;
   /** Reports a change to the objects that run the drains, if there are any. Does not wait, and never throws. */

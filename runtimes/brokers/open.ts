@@ -11,6 +11,7 @@ import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 import { assertImported, refuseMissingPackage } from "../platform/shared/missing_package.ts";
+import { assertDefaultFileFits } from "./local_brokers.ts";
 import type { BrokerSpec, OneNodeSpec } from "./spec.ts";
 
 /** Loads the runtime's driver for a SQLite file. */
@@ -52,6 +53,7 @@ export async function connectBroker(
       return new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
     }
     case "sqlite": {
+      if (spec.isDefault) assertDefaultFileFits(spec.file);
       const { SqliteBroker } = await import("../../adapters/sqlite/mod.ts");
       return new SqliteBroker({
         database: await shell.sqlite(spec.file),

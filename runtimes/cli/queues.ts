@@ -12,6 +12,7 @@ import { PARTITION_QUEUE } from "../../src/diagnostics.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
 import { offered } from "../../src/job/offered.ts";
 import { didYouMean } from "../../src/util/validate.ts";
+import { assertHostKeepsJobs } from "../brokers/local_brokers.ts";
 import { connectBroker } from "../brokers/open.ts";
 import { type BrokerSpec, chooseBroker, describeBroker, UnusableBroker } from "../brokers/spec.ts";
 import type { Context } from "./command.ts";
@@ -52,6 +53,8 @@ export async function withBroker<T>(
     );
   }
   const spec = chosen(flag ?? brokerOfWorker(context), context.env);
+  // The flag may name a file for just this command, such as the demo's.
+  if (flag === undefined) assertHostKeepsJobs(spec);
   const broker = await connectBroker(spec, context.shell, onWarning);
   try {
     return await use(broker, spec);

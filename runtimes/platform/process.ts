@@ -8,6 +8,7 @@ import process from "node:process";
 import { setImmediate } from "node:timers";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { containRejections } from "./process/contain_rejections.ts";
+import { productionSign } from "./process/deployment.ts";
 import { shareVercelToken } from "./process/vercel_token.ts";
 import { registerBuffer } from "./shared/buffer_class.ts";
 import { consoleLog } from "./shared/console_log.ts";
@@ -75,6 +76,7 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
     },
     containRejections: containRejections(setImmediate),
     inspect: async () => (await import("./process/inspect.ts")).inspectProcess(platform),
+    productionSign,
     clockStopsDuringCpu: false,
   });
   return platform;

@@ -6,6 +6,7 @@
 
 import type { StreamingPlatform } from "../../src/job/streams/follow.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
+import { isLoopbackHost } from "../../src/util/loopback.ts";
 import type { InvocationContext } from "../workers/types.ts";
 import { registerBuffer } from "./shared/buffer_class.ts";
 import { setTimer } from "./shared/long_timer.ts";
@@ -62,8 +63,15 @@ export function platformAlone(options: WorkersPlatformOptions): Platform {
     requestMeter,
     asyncContext: envContext("step"),
     emptyContext: onlyBindings,
+    productionSign,
     clockStopsDuringCpu: true,
   });
+}
+
+/** No variable tells a deployed Worker from `wrangler dev`, but their addresses differ. */
+function productionSign(request?: Request): string | undefined {
+  if (request === undefined || isLoopbackHost(new URL(request.url).hostname)) return undefined;
+  return "the request's host is not localhost";
 }
 
 /**

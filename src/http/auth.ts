@@ -6,8 +6,10 @@
 
 import type { Context, MiddlewareHandler } from "hono";
 import * as v from "valibot";
+import type { Platform } from "../platform.ts";
 import type { ShownBodies } from "../producer/body_start.ts";
 import { firstLines } from "../root_cause.ts";
+import { isLoopbackHost } from "../util/loopback.ts";
 import { invalid, validateValue } from "../util/validate.ts";
 import { READ_METHODS, Refusal } from "./request.ts";
 
@@ -21,6 +23,7 @@ interface GuardOptions {
   readonly readToken?: string | undefined;
   /** Whether callers must send it. False only for an app that is bound to a loopback address. */
   readonly requireToken: boolean;
+  readonly platform: Platform;
 }
 
 /** True if a text can be sent as a Bearer token: printable ASCII without spaces. */
@@ -53,12 +56,42 @@ export function assertReadToken(readToken: string, token: string | undefined): v
   const purpose = "for HTTP (EDDY_HTTP_READ_TOKEN)";
   validateValue("readToken", TOKEN, readToken, purpose);
   if (token === undefined) {
-    const why = "without a token (EDDY_HTTP_TOKEN), everyone has full access. Set both";
+    const why = "there is no token for full access (EDDY_HTTP_TOKEN). Set both";
     throw invalid("readToken", readToken, purpose, why);
   }
   if (readToken === token) {
     throw invalid("readToken", readToken, purpose, "it equals the token for full access. Use another one");
   }
+}
+
+/** The fewest characters of a token in production. */
+const MIN_TOKEN_LENGTH = 16;
+
+/**
+ * Returns why a token may open and sign nothing, or undefined if it may.
+ *
+ * @param name says in the message which token it is.
+ * @param productionSign is called only for a short token.
+ */
+export function shortTokenFault(
+  name: string,
+  token: string,
+  productionSign: () => string | undefined,
+): string | undefined {
+  const sign = token.length < MIN_TOKEN_LENGTH ? productionSign() : undefined;
+  if (sign === undefined) return undefined;
+  return (
+    `${name} is too short for production (${sign}). Use at least ${MIN_TOKEN_LENGTH} random characters, ` +
+    "as from `openssl rand -hex 32`"
+  );
+}
+
+/** @throws {Refusal} if the token for full access is too short for production. */
+export function assertLongEnough(token: string, platform: Platform, request: Request): void {
+  const fault = shortTokenFault("The server's token (EDDY_TOKEN)", token, () =>
+    platform.productionSign?.(request),
+  );
+  if (fault !== undefined) throw new Refusal(503, "not-configured", fault);
 }
 
 /**
@@ -81,14 +114,18 @@ const UNAUTHORIZED =
   "address need it. Send the header Authorization: Bearer TOKEN";
 
 /** Returns the {@linkcode guard} of an app that requires a token. */
-export function tokenGuard({ token, readToken }: GuardOptions): MiddlewareHandler {
+export function tokenGuard({ token, readToken, platform }: GuardOptions): MiddlewareHandler {
   if (readToken !== undefined) assertReadToken(readToken, token);
   assertToken(token);
   const isFull = tokenMatcher(token);
   const isRead = readToken === undefined ? undefined : tokenMatcher(readToken);
   return async (c, next) => {
+    assertLongEnough(token, platform, c.req.raw);
     const given = /^Bearer +(\S+)\s*$/i.exec(c.req.header("authorization") ?? "")?.[1] ?? "";
     if (!(await isFull(given))) {
+      const fault =
+        readToken && shortTokenFault("The read token", readToken, () => platform.productionSign?.(c.req.raw));
+      if (fault) throw new Refusal(401, "unauthorized", `${UNAUTHORIZED}. ${fault}`);
       if (!(await isRead?.(given))) {
         throw new Refusal(401, "unauthorized", UNAUTHORIZED);
       }
@@ -180,11 +217,4 @@ const SET_TOKEN =
 
 function hostOf(origin: string): string | undefined {
   return URL.canParse(origin) ? new URL(origin).host : undefined;
-}
-
-/** True if a host name always means this machine: `localhost`, `127.0.0.0/8`, `::1`. */
-export function isLoopbackHost(host: string): boolean {
-  const name = host.toLowerCase().replace(/^\[(.*)\]$/, "$1");
-  if (name === "localhost" || name === "::1") return true;
-  return /^127(\.\d{1,3}){3}$/.test(name);
 }

@@ -12,6 +12,7 @@ export {
   ingestLines,
   type RejectedLine,
 } from "../producer/ndjson.ts";
+export { isLoopbackHost } from "../util/loopback.ts";
 export { type AppOptions, createApp } from "./app.ts";
-export { assertToken, isLoopbackHost, isToken } from "./auth.ts";
+export { assertToken, isToken } from "./auth.ts";
 export { DrainLock } from "./routes/drain.ts";

@@ -3,7 +3,6 @@
  *
  * @module
  */
-import process from "node:process";
 import type { Platform, PlatformLimits } from "../../../src/platform.ts";
 import { openSqlite as openBunSqlite } from "../../brokers/bun_sqlite.ts";
 import { openSqlite } from "../../brokers/node_sqlite.ts";
@@ -11,6 +10,7 @@ import { type OpenBroker, openBrokerWith } from "../../brokers/open.ts";
 import { bunPlatform } from "../../platform/bun.ts";
 import { denoPlatform } from "../../platform/deno.ts";
 import { nodePlatform } from "../../platform/node.ts";
+import { hostVariable, isOnSupabase } from "../../platform/process/deployment.ts";
 import { DRAIN_MS } from "../host.ts";
 import { commandHooks } from "./command_hooks.ts";
 
@@ -19,7 +19,7 @@ interface Invocation {
 }
 
 interface Globals {
-  readonly Deno?: { readonly permissions?: { querySync?(asked: object): { readonly state: string } } };
+  readonly Deno?: unknown;
   readonly EdgeRuntime?: Invocation;
   readonly Netlify?: {
     readonly context?: (Invocation & { readonly deploy?: { readonly context?: string } }) | null;
@@ -38,10 +38,6 @@ export function detectRuntime(): { readonly platform: Platform; readonly openBro
   };
 }
 
-function isOnSupabase(): boolean {
-  return Boolean(globals.Deno && globals.EdgeRuntime);
-}
-
 function hostLimits(): Partial<PlatformLimits> {
   // Supabase sends an instance requests until it has used one second of CPU time, and kills it at two.
   if (isOnSupabase()) return { cpuMs: 1_000 };
@@ -57,32 +53,6 @@ export function deploymentName(): string | undefined {
     globals.Netlify?.context?.deploy?.context;
   const isLocal = name === "development" || name === "dev";
   return hostVariable("DENO_TIMELINE") ?? (isLocal ? undefined : name);
-}
-
-/** Returns a variable that a host sets. Deno does not ask for the permission to read it. */
-export function hostVariable(variable: string): string | undefined {
-  return (isPermitted({ name: "env", variable }) && process.env[variable]) || undefined;
-}
-
-/** False if Deno would refuse this permission, or ask for it. */
-export function isPermitted(permission: object): boolean {
-  return (globals.Deno?.permissions?.querySync?.(permission).state ?? "granted") === "granted";
-}
-
-const HOSTS: Readonly<Record<string, string>> = {
-  VERCEL_REGION: "Vercel",
-  AWS_LAMBDA_FUNCTION_NAME: "AWS Lambda or Netlify",
-  K_SERVICE: "Cloud Run",
-  DENO_DEPLOYMENT_ID: "Deno Deploy",
-  DENO_DEPLOY: "Deno Deploy",
-  DYNO: "Heroku",
-};
-
-/** Returns the host's name if it discards the files of its instances. */
-export function hostWithoutDisk(): string | undefined {
-  if (isOnSupabase()) return "Supabase";
-  if (hostVariable("VERCEL_REGION") === "dev1" || hostVariable("NETLIFY_DEV")) return undefined;
-  return Object.entries(HOSTS).find(([variable]) => hostVariable(variable))?.[1];
 }
 
 /** The invocations that wait for a drain. Its jobs have no request's context, so they use one of these. */

@@ -10,11 +10,10 @@ import * as v from "valibot";
 import { redirectWarnings } from "../../../adapters/kit/warnings.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
-import type { LogSink } from "../../../src/log.ts";
 import { logIn } from "../../../src/partitions/definition.ts";
 import { callable, validateValue } from "../../../src/util/validate.ts";
 import { withListener } from "../../../src/worker/listeners.ts";
-import { describeBroker } from "../../brokers/spec.ts";
+import { assertHostKeepsJobs } from "../../brokers/local_brokers.ts";
 import { shareVercelToken } from "../../platform/process/vercel_token.ts";
 import { consoleLog } from "../../platform/shared/console_log.ts";
 import { harmless } from "../../platform/workers/console_log.ts";
@@ -24,10 +23,9 @@ import { variablesIn } from "../options/partitions.ts";
 import { brokerWarnings } from "../warnings/broker.ts";
 import { commandHooks } from "./command_hooks.ts";
 import { sharedConnection } from "./connections.ts";
-import { detectRuntime, hostWithoutDisk, waitUntil } from "./detect.ts";
-import { previewWarning, whyNoJobs } from "./previews.ts";
+import { detectRuntime, waitUntil } from "./detect.ts";
+import { whyNoChanges, whyNoJobs } from "./previews.ts";
 import { Session } from "./session.ts";
-import { unloadedBrokerWarning } from "./unloaded_broker.ts";
 
 interface ProcessHost extends Host {
   /** Returns the HTTP API with the dashboard's files. */
@@ -41,13 +39,7 @@ export function processHost(settings: Settings): ProcessHost {
   let started: Session | undefined;
   let closing: Promise<void> | undefined;
   let hasWarned = false;
-  const warnOnce = (warning: string | undefined, log: LogSink = consoleLog): void => {
-    if (warning === undefined || hasWarned) return;
-    hasWarned = true;
-    harmless(log)("warn", warning, {});
-  };
   const session = () => {
-    if (opening === undefined) warnOnce(previewWarning(settings.timelines), settings.log);
     // A worker or a shared drain outlives the request that started it, and that request's token.
     shareVercelToken();
     opening ??= openSession(settings, worker).catch((error) => {
@@ -58,19 +50,20 @@ export function processHost(settings: Settings): ProcessHost {
   };
   const mayRunJobs = () => {
     const why = whyNoJobs(settings.timelines);
-    if (why !== undefined) warnOnce(why, worker().log);
-    return why === undefined;
+    if (why === undefined) return true;
+    if (!hasWarned) harmless(worker().log ?? consoleLog)("warn", why, {});
+    hasWarned = true;
+    return false;
   };
-  const assertMayRunJobs = () => {
-    const why = whyNoJobs(settings.timelines);
-    if (why !== undefined) throw new InvalidOptionError(why);
-  };
+  const assertMayRunJobs = () => refuse(whyNoJobs(settings.timelines));
+  const assertMayChange = () => refuse(whyNoChanges(settings.timelines));
 
   return {
     get env() {
       return process.env;
     },
     waitUntil,
+    assertMayChange,
     needsWake: () => started?.running === undefined && whyNoJobs(settings.timelines) === undefined,
     platform: () => detectRuntime().platform,
     withPorts: (work) => session().then(({ ports, stopping }) => work(ports, stopping)),
@@ -104,6 +97,7 @@ export function processHost(settings: Settings): ProcessHost {
       const apis = new WeakMap<object, Promise<RouteHandler>>();
       return async (request) => {
         if (getPath(request) === "/v1/drain") assertMayRunJobs();
+        if (changesJobs(request)) assertMayChange();
         const current = await session();
         // The API keeps its queues open, so it is replaced together with the producer.
         const owner = current.running ?? current.failed ?? current.producer;
@@ -133,6 +127,16 @@ export function processHost(settings: Settings): ProcessHost {
   };
 }
 
+function refuse(why: string | undefined): void {
+  if (why !== undefined) throw new InvalidOptionError(why);
+}
+
+/** The doctor uses a queue of its own, and a stream's token is not stored. */
+function changesJobs(request: Request): boolean {
+  const harmlessPaths = /^\/v1\/(?:doctor|queues\/[^/]+\/jobs\/[^/]+\/stream-token)$/;
+  return request.method === "POST" && !harmlessPaths.test(getPath(request));
+}
+
 async function openSession(settings: Settings, worker: () => WorkerDefinition): Promise<Session> {
   const { broker, partition, log } = settings;
   const { platform, openBroker } = detectRuntime();
@@ -143,15 +147,7 @@ async function openSession(settings: Settings, worker: () => WorkerDefinition): 
     return new Session(connection, platform, worker, settings);
   }
   const spec = brokerSpec(broker, variablesIn(partition, process.env));
-  const host = spec.kind === "sqlite" || spec.kind === "memory" ? hostWithoutDisk() : undefined;
-  if (host !== undefined) {
-    const why = `Cannot keep jobs in ${describeBroker(spec)} on ${host}: they are lost with the instance`;
-    throw new InvalidOptionError(
-      `${why}. Set EDDY_BROKER, or the option broker, to the URL of Postgres, Redis or NATS`,
-    );
-  }
-  const warning = broker === undefined ? unloadedBrokerWarning() : undefined;
-  if (warning !== undefined) (log ?? consoleLog)("warn", warning, {});
+  assertHostKeepsJobs(spec);
   const connection = await sharedConnection(JSON.stringify(spec), log, (logs) =>
     openBroker(spec, platform, brokerWarnings({ broker, partition }, logs)),
   );

@@ -1,6 +1,6 @@
 /**
- * Keeps code that is not deployed from running production's jobs. Hosts give previews that database by
- * default.
+ * Keeps code that is not deployed from running or changing production's jobs. Hosts give previews that
+ * database by default.
  *
  * @module
  */
@@ -13,16 +13,16 @@ export const CHECKING = Symbol.for("eddy.checking");
 export function whyNoJobs(timelines: readonly string[]): string | undefined {
   if (CHECKING in globalThis)
     return "This file starts a worker or a drain, but no jobs run during eddy check";
-  return previewWarning(timelines);
+  return whyNoChanges(timelines);
 }
 
-/** Returns the warning for a deployment that is not among the timelines. */
-export function previewWarning(timelines: readonly string[]): string | undefined {
+/** Returns why this deployment may not add or change jobs, or undefined if it is among the timelines. */
+export function whyNoChanges(timelines: readonly string[]): string | undefined {
   const name = deploymentName();
   if (name === undefined || timelines.includes(name)) return undefined;
   return (
-    `This deployment (${name}) runs no jobs, because it may share production's database. ` +
-    "Production would then run the jobs that it enqueues. " +
+    `This deployment (${name}) runs no jobs, and enqueues or changes none, ` +
+    "because it may share production's database. " +
     `If it has its own database, add "${name}" to the option timelines of createJobs`
   );
 }

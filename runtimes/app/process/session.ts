@@ -17,12 +17,12 @@ import {
 } from "../../../src/worker/drain/drain.ts";
 import { launchWorker, type RunningWorker } from "../../../src/worker/worker.ts";
 import { withQuickStop } from "../../deno/deploy.ts";
+import { hostVariable } from "../../platform/process/deployment.ts";
 import { DRAIN_MS, type DrainOptions } from "../host.ts";
 import type { Settings } from "../options/options.ts";
 import { BackgroundDrains } from "./background_drains.ts";
 import { commandHooks } from "./command_hooks.ts";
 import type { SharedConnection } from "./connections.ts";
-import { hostVariable } from "./detect.ts";
 
 export class Session {
   readonly ports: { readonly broker: Broker; readonly platform: Platform };

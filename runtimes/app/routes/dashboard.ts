@@ -6,6 +6,7 @@
 
 import * as v from "valibot";
 import { InvalidOptionError } from "../../../src/errors.ts";
+import { shortTokenFault } from "../../../src/http/auth.ts";
 import { partitionsApp, splitPath } from "../../../src/http/partitions.ts";
 import { callable, options, validate } from "../../../src/util/validate.ts";
 import type { Host, RouteHandler, Tokens } from "../host.ts";
@@ -51,30 +52,44 @@ export function dashboardRoute<Own extends Host>(
   const { authorize } = given;
   const notFound = () =>
     refusal(404, "not-found", `There is nothing at this path. The basePath is ${basePath}`);
-  let tokens: Tokens | undefined;
-  let api: RouteHandler | undefined;
+  /** The API with its tokens, by whether the app's token is too short. On Workers, that depends on the request. */
+  const apis = new Map<boolean, { readonly tokens: Tokens; readonly api: RouteHandler }>();
+  const apiFor = (isShort: boolean) => {
+    // With `authorize`, this route adds the token. It also signs streams, so a lasting one is preferred.
+    const lasting = isShort ? undefined : token || apiToken(host.env);
+    const tokens = authorize
+      ? { token: lasting ?? crypto.randomUUID(), readToken: crypto.randomUUID() }
+      : configuredTokens(host, token);
+    const created = { tokens, api: wholeApi(host, apiOf, tokens) };
+    apis.set(isShort, created);
+    return created;
+  };
 
   return reportingSettings(async (request) => {
     const url = new URL(request.url);
     const { pathname } = url;
     if (!`${pathname}/`.startsWith(`${base}/`)) return notFound();
-    // With `authorize`, this route adds the token. It also signs streams, so a lasting one is preferred.
-    tokens ??= authorize
-      ? { token: token || apiToken(host.env) || crypto.randomUUID(), readToken: crypto.randomUUID() }
-      : configuredTokens(host, token);
+    // Without `authorize`, the API refuses a short token itself.
+    const own = authorize && (token || apiToken(host.env));
+    const fault = own && shortTokenFault("The token", own, () => host.platform().productionSign?.(request));
+    const isShort = Boolean(fault);
+    const { tokens, api } = apis.get(isShort) ?? apiFor(isShort);
     const headers = new Headers(request.headers);
     const [scope, path] = splitPath(pathname.slice(base.length));
     // A stream has a token of its own.
     if (authorize !== undefined && path !== "/v1/stream") {
-      const access = token && (await hasBearer(request, token)) ? true : await accessOf(request, authorize);
-      if (typeof access === "object") return access;
+      const hasToken = token && !isShort && (await hasBearer(request, token));
+      const access = hasToken ? true : await accessOf(request, authorize);
+      if (typeof access === "object") {
+        const triesToken = token && /^Bearer /i.test(headers.get("authorization") ?? "");
+        return fault && triesToken ? refusal(503, "not-configured", fault) : access;
+      }
       headers.set("authorization", `Bearer ${access === true ? tokens.token : tokens.readToken}`);
     }
 
     const isPage = ["", "/", "/dashboard"].includes(path);
     url.pathname = scope + (isPage ? "/dashboard/" : path);
     const { method, body, signal } = request;
-    api ??= wholeApi(host, apiOf, tokens);
     const served = await api(
       new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit),
     );

@@ -5,12 +5,13 @@
  */
 import type { LogSink } from "../../../src/log.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
-import { type Address, isLoopback } from "../../address.ts";
+import type { Address } from "../../address.ts";
 import type { Jobs } from "../../app/app_jobs.ts";
 import { brokerSpec } from "../../app/options/options.ts";
 import { commandHooks } from "../../app/process/command_hooks.ts";
-import { DEFAULT_BROKER, describeBroker } from "../../brokers/spec.ts";
+import { describeBroker } from "../../brokers/spec.ts";
 import { InFlight } from "../../in_flight.ts";
+import { listensOn } from "../../platform/process/deployment.ts";
 import { type Context, defineCommand, FAILED_HELP, HANDLER_OPTIONS, SIGNAL_EXITS } from "../command.ts";
 import { UsageError } from "../input/flags.ts";
 import { addressOf, logOf, PROCESS_FLAGS } from "../input/process_flags.ts";
@@ -22,10 +23,6 @@ import { waitForBroker } from "../process/wait_for_broker.ts";
 
 /** The same as wrangler's. */
 const DEFAULT_PORT = "8787";
-
-const DEFAULT_FILE =
-  "Jobs are kept in the default file eddy.sqlite, which a container loses at each deploy. " +
-  "Set EDDY_BROKER to a server's URL, or to sqlite:FILE on a disk that lasts";
 
 export default defineCommand({
   name: "serve",
@@ -80,18 +77,16 @@ async function serve(
     work.add(Promise.resolve(promise).catch(report));
   };
   commandHooks().server = { log, stopping: stopping.signal, waitUntil };
+  listensOn(address.host);
   const { file, entry, jobs } = await loadApp(named, context);
   const { queues, graceMs } = jobs.worker();
-  const broker = brokerOf(jobs, context);
   log("info", "Starting", {
     app: file,
-    broker,
+    broker: brokerOf(jobs, context),
     queues: queues.map(({ handler }) => handler.queue.name).join(","),
   });
   if (entry.scheduled !== undefined && entry.scheduled !== jobs.scheduled)
     log("warn", "No cron calls your own `scheduled` here. Use the option schedules of createJobs", {});
-  const isByDefault = broker === DEFAULT_BROKER && !jobs.brokerOption() && !context.env.EDDY_BROKER;
-  if (isByDefault && !isLoopback(address)) log("warn", DEFAULT_FILE, {});
 
   logStrayFaults(log);
   const events = new EventLog(context.platform, log);

@@ -4,16 +4,20 @@
  * @module
  */
 
+import { getPath } from "hono/utils/url";
 import type { Broker } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
 import { createApp } from "../../../src/http/app.ts";
 import { assertReadToken, assertToken } from "../../../src/http/auth.ts";
+import { splitPath } from "../../../src/http/partitions.ts";
 import type { LogSink } from "../../../src/log.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { launchWorker } from "../../../src/worker/worker.ts";
-import { type Address, type FetchHandler, type HttpServer, isLoopback } from "../../address.ts";
+import type { Address, FetchHandler, HttpServer } from "../../address.ts";
+import { refusal } from "../../app/routes/guards.ts";
 import { describeBroker } from "../../brokers/spec.ts";
+import { listensOn } from "../../platform/process/deployment.ts";
 import { harmless } from "../../platform/workers/console_log.ts";
 import {
   BROKER_FLAG,
@@ -54,7 +58,7 @@ export default defineCommand({
 After SIGTERM or SIGINT no new jobs start. Running jobs may finish within the worker's grace (default 10s).
 
 With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOKEN, or else EDDY_TOKEN, as
-\`Authorization: Bearer …\`. Only a loopback address works with neither. With EDDY_HTTP_READ_TOKEN they can only read.
+\`Authorization: Bearer …\`. With neither, only /health is served. With EDDY_HTTP_READ_TOKEN they can only read.
 Port 0 chooses a free port.
 
 --watch follows scripts, package.json, tsconfig.json and deno.json below the current folder and FILE's, except in
@@ -84,7 +88,8 @@ node_modules and hidden folders. On Deno it needs -A.`,
       return await runWatching(context, positionals[0], log);
     }
     const { definition, file, isExample } = await loadWorker(positionals[0], context);
-    const http = httpOptions(flags.http, context, flags["max-body-bytes"], log);
+    const http = httpOptions(flags.http, context, flags["max-body-bytes"]);
+    listensOn(http?.address.host);
     const task: Work = { context, definition, log, http, wait: flags.wait };
     const queues = definition.queues.map((one) => one.handler.queue.name).join(",");
     const appLog = harmless(definition.log ?? log);
@@ -133,35 +138,29 @@ function httpOptions(
   flag: string | undefined,
   context: Context,
   maxBodyBytes: number | undefined,
-  log: LogSink,
 ): HttpChoice | undefined {
   if (flag === undefined) {
     if (maxBodyBytes === undefined) return undefined;
     throw new UsageError("--max-body-bytes needs --http");
   }
   const address = addressOf(flag);
-  // Loopback needs it too: behind a proxy, every visitor comes from there.
   const token = context.env.EDDY_HTTP_TOKEN || optional(context, "EDDY_TOKEN");
-  if (token === undefined) checkWithoutToken(context, address, log);
   if (token !== undefined) assertToken(token);
   const readToken = optional(context, "EDDY_HTTP_READ_TOKEN");
   if (readToken !== undefined) assertReadToken(readToken, token);
   return { address, token, readToken, maxBodyBytes: maxBodyBytes ?? MAX_BODY_BYTES };
 }
 
-/** Refuses to serve other machines without a token. On loopback, warns if one may be set but hidden. */
-function checkWithoutToken({ shell }: Context, address: Address, log: LogSink): void {
-  const hidden =
+/** Closes an app without a token. That includes loopback: behind a proxy, every visitor comes from there. */
+function onlyHealth(app: FetchHandler, { shell }: Context): FetchHandler {
+  const fix =
     shell.permits?.("env", "EDDY_TOKEN") === false
       ? "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env"
-      : undefined;
-  if (!isLoopback(address)) {
-    throw new UsageError(
-      hidden ??
-        "Missing EDDY_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
-    );
-  }
-  if (hidden !== undefined) log("warn", `HTTP is served without a token. ${hidden}`, {});
+      : "Set EDDY_TOKEN";
+  return (request) =>
+    splitPath(getPath(request))[1] === "/health"
+      ? app(request)
+      : refusal(503, "not-configured", `The dashboard and the API are closed. ${fix}`);
 }
 
 /** Returns a variable that Deno need not permit. */
@@ -207,8 +206,11 @@ async function work(task: Work, begin: Begin): Promise<number> {
     if (running === undefined) return 0;
     if (stopping.signal.aborted) await running.stop(String(stopping.signal.reason));
     if (server !== undefined && started.app !== undefined) {
-      answer = await started.app();
-      log("info", "Serving HTTP", { url: server.url, dashboard: `${server.url}/dashboard/` });
+      const app = await started.app();
+      const isOpen = http?.token !== undefined;
+      answer = isOpen ? app : onlyHealth(app, context);
+      const dashboard = isOpen ? `${server.url}/dashboard/` : "closed without EDDY_TOKEN";
+      log("info", "Serving HTTP", { url: server.url, dashboard });
     }
     await running.done;
     return 0;
@@ -255,8 +257,8 @@ async function appOf(
     broker,
     platform,
     ...(worker && { worker }),
-    requireToken: http.token !== undefined,
-    ...(http.token === undefined ? {} : { token: http.token }),
+    requireToken: true,
+    token: http.token ?? platform.randomId(),
     ...(http.readToken === undefined ? {} : { readToken: http.readToken }),
     maxBodyBytes: http.maxBodyBytes,
     maxRequestBytes: Math.max(16 * 1_048_576, http.maxBodyBytes),

@@ -8,6 +8,7 @@ import type { Broker } from "../../../src/broker.ts";
 import type { PartitionList } from "../../../src/partitions/list.ts";
 import { type Verify, verifier } from "../../../src/partitions/list_check.ts";
 import { objectPrefix, type Partitions, variablesIn } from "../../app/options/partitions.ts";
+import { assertHostKeepsJobs } from "../../brokers/local_brokers.ts";
 import { connectBroker } from "../../brokers/open.ts";
 import { type BrokerSpec, chooseBroker, UnusableBroker } from "../../brokers/spec.ts";
 import type { Context } from "../command.ts";
@@ -55,6 +56,7 @@ export async function withPartitions<T>(
   const opened = new Map<string, ReturnType<OpenPartitions["open"]>>();
   const connect: OpenPartitions["open"] = async (name) => {
     const spec = specOf(name, brokers[name], context);
+    assertHostKeepsJobs(spec);
     return { spec, broker: await connectBroker(spec, context.shell, (text) => onWarning(text, name)) };
   };
   const open: OpenPartitions["open"] = (name) => {
