@@ -5,10 +5,12 @@
  */
 
 import * as v from "valibot";
+import { type Declared, declaredBy } from "../../src/define/declared.ts";
 import type { QueueName } from "../../src/define/enqueue_options.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
 import { streamPartition } from "../../src/http/partitions.ts";
+import { customerOf, forCustomer } from "../../src/job/customers.ts";
 import { withAppHeaders } from "../../src/job/enqueue/new_jobs.ts";
 import type { BulkAction } from "../../src/job/list/types.ts";
 import { streamResponse } from "../../src/job/streams/response.ts";
@@ -24,6 +26,7 @@ import { BUDGET_LIMITS, checkedBudget, chosenQueues, QUEUE_NAMES } from "../../s
 import { consoleLog } from "../platform/shared/console_log.ts";
 import { harmless } from "../platform/workers/console_log.ts";
 import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
+import { withDeclared } from "./methods.ts";
 import {
   apiToken,
   type GivenOptions,
@@ -78,8 +81,9 @@ export interface BaseJobs extends JobsMethods, WorkMethods {
   /** Returns the option `partitions`. Only for Eddy's commands. */
   partitionsOption(): Partitions | undefined;
   /**
-   * Returns the partition of a key, such as a customer's id. Sends no request. Other keys share that
-   * partition, so its `list` and `bulk` need the filter `key` or `tag`.
+   * Returns the methods for one customer, in that key's partition. Sends no request. Their jobs get this key
+   * unless they name one, and their calls by id see no job that another `jobs.for` has enqueued. Their `list`
+   * and `bulk` need the filter `key` or `tag`.
    *
    * @throws {InvalidOptionError} if the key is no text, or the option `place` names no partition.
    */
@@ -127,6 +131,17 @@ export function jobsOn<Own extends Host>(
   const wakingAll = waking(settings, () => seam.host ?? host);
   const owns = ({ name }: QueueName): boolean =>
     settings.hasWorker && worker().queues.some(({ handler }) => handler.queue.name === name);
+  const inApp = declaredBy((name) => {
+    try {
+      return settings.hasWorker
+        ? worker().queues.find(({ handler }) => handler.queue.name === name)?.handler.queue
+        : undefined;
+    } catch {
+      // An app that only enqueues may lack the variables to define its worker.
+      return undefined;
+    }
+  });
+  const declared: Declared = (queue) => forCustomer(inApp(queue), customerOf(Object(queue)));
   const secret = () => {
     const found = settings.streamSecret || apiToken(host.env);
     if (found !== undefined) return found;
@@ -157,6 +172,7 @@ export function jobsOn<Own extends Host>(
     const producer = lazyProducer((...call) => store().produce(...call), {
       onEnqueued,
       owns,
+      declared,
       headers: settings.headers,
       waking: wakes,
     });
@@ -176,7 +192,8 @@ export function jobsOn<Own extends Host>(
       drain,
       start: (options?: StartOptions) => own().start(options as StartOptions),
       schedules: {
-        async set(schedule) {
+        async set(given) {
+          const schedule = withDeclared(given, declared);
           const job = withAppHeaders(schedule.job, settings.headers?.current());
           const copied = copyJob({ ...schedule, job: copy(job) }, schedule.queue);
           await plan((all) => all.set(copied));

@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Declared } from "../../src/define/declared.ts";
 import type { EnqueueOptions } from "../../src/define/enqueue_options.ts";
 import { isWorkflow } from "../../src/define/handler_kinds.ts";
 import { APP_HEADERS } from "../../src/job/enqueue/headers.ts";
@@ -20,6 +21,7 @@ import {
   copy,
   copyJob,
   copyRawJob,
+  isPlain,
 } from "./producer/arguments.ts";
 
 export type MethodName = Exclude<keyof Producer, "with">;
@@ -33,7 +35,7 @@ export interface Method<Name extends MethodName> {
   readonly staysInQueue?: (...args: ArgumentsOf<Name>) => boolean;
   /**
    * The data that the method reaches. It decides how `jobs.for(key)` offers it:
-   * - `named`: only what the caller names.
+   * - `named`: only what the caller names. Its first argument is the queue.
    * - `matches`: all that match its query, so it needs a filter.
    * - `keys`: a list of keys, of which it returns only its own.
    * - `queue`: the whole queue, so it is refused.
@@ -44,6 +46,8 @@ export interface Method<Name extends MethodName> {
   readonly copy?: (...args: ArgumentsOf<Name>) => ArgumentsOf<Name>;
   /** Returns the arguments with a change to each job that the call may create. */
   readonly eachJob?: (change: ChangeJob, ...args: ArgumentsOf<Name>) => ArgumentsOf<Name>;
+  /** Returns the arguments with the app's definition for each queue. Default: for the first argument. */
+  readonly eachQueue?: (declared: Declared, ...args: ArgumentsOf<Name>) => ArgumentsOf<Name>;
   /** Returns the options of the jobs that it enqueues. */
   readonly enqueues?: (...args: ArgumentsOf<Name>) => readonly (EnqueueOptions | undefined)[];
   /** True if the call has added exactly one job, without a delay. Default false. */
@@ -78,6 +82,11 @@ export const METHODS: { readonly [Name in MethodName]: Method<Name> } = {
       queue,
       changeAll(jobs, queue, change),
       changeWhenDone(group, change),
+    ],
+    eachQueue: (declared, queue, jobs, group) => [
+      declared(queue),
+      jobs,
+      group?.whenDone ? { ...group, whenDone: withDeclared(group.whenDone, declared) } : group,
     ],
     enqueues: (_, jobs) => jobs,
   },
@@ -118,9 +127,18 @@ export const METHODS: { readonly [Name in MethodName]: Method<Name> } = {
   pausedKeys: { writes: false, covers: "keys", ifUnused: () => [] },
   limitedKeys: { writes: false, covers: "keys" },
 
-  list: { writes: false, covers: "matches", copy: (query) => [copy(query)] },
+  list: {
+    writes: false,
+    covers: "matches",
+    copy: (query) => [copy(query)],
+    eachQueue: (declared, query) => [withDeclared(query, declared)],
+  },
   peek: { writes: false, covers: "matches" },
-  bulk: { writes: true, covers: "matches" },
+  bulk: {
+    writes: true,
+    covers: "matches",
+    eachQueue: (declared, action, query, options) => [action, withDeclared(query, declared), options],
+  },
 
   limits: READS,
   counts: { writes: false, covers: "queue" },
@@ -148,6 +166,25 @@ export function snapshot<Name extends MethodName>(name: Name, args: ArgumentsOf<
     // The producer says what is wrong with them.
     return args;
   }
+}
+
+/** Replaces each bare name among the arguments by the app's definition. */
+export function withDeclaredQueues<Name extends MethodName>(
+  name: Name,
+  args: ArgumentsOf<Name>,
+  declared: Declared,
+): ArgumentsOf<Name> {
+  return (
+    METHODS[name].eachQueue?.(declared, ...args) ??
+    ([declared(args[0]), ...args.slice(1)] as ArgumentsOf<Name>)
+  );
+}
+
+/** Does the same for the field `queue`, which holds one queue or a list. */
+export function withDeclared<Options>(options: Options, declared: Declared): Options {
+  if (!isPlain(options) || options.queue === undefined) return options;
+  const { queue } = options;
+  return { ...options, queue: Array.isArray(queue) ? queue.map(declared) : declared(queue) };
 }
 
 /** Adds the app's headers to each job among the arguments. */

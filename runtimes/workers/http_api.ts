@@ -113,9 +113,10 @@ function isHealthCheck(request: Request): boolean {
   return ["GET", "HEAD"].includes(request.method) && getPath(request) === "/health";
 }
 
-/** A request that failed half-way may have enqueued its first lines. */
-function mayHaveChanged({ method }: Request, { ok, status }: Response): boolean {
-  return method === "POST" && (ok || status === 413 || status >= 500);
+/** A request that failed half-way may have enqueued its first lines, and a batch its jobs with free ids. */
+function mayHaveChanged({ method, url }: Request, { ok, status }: Response): boolean {
+  const isPartial = status === 413 || status >= 500 || (status === 409 && url.endsWith("/batch"));
+  return method === "POST" && (ok || isPartial);
 }
 
 /** True if the request may have added or released jobs. Cancelling or clearing may complete a group. */

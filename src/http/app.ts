@@ -28,6 +28,7 @@ import {
 } from "../util/validate.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import { accessOf, guard, tokenGuard } from "./auth.ts";
+import { serveCustomers } from "./customers.ts";
 import { PastDrains, WorkerHistory } from "./history/in_memory.ts";
 import { joinedHistory } from "./history/joined.ts";
 import { type ReportHistory, storedReport } from "./history/stored.ts";
@@ -209,6 +210,7 @@ function assemble(
   app.onError(answerErrors(log));
   app.notFound((c) => c.json({ error: "There is nothing at this path", code: "not-found" }, 404));
 
+  serveCustomers(app);
   app.get("/health", async (c) => {
     const status = await health();
     return c.json({ status }, status === "ok" ? 200 : 503);

@@ -4,11 +4,13 @@
  *
  * @module
  */
+
 import { isEddyError } from "../errors.ts";
 import { partitionOfToken } from "../job/streams/token.ts";
 import type { PartitionList } from "../partitions/list.ts";
 import type { Verify } from "../partitions/list_check.ts";
 import { queryOf } from "../util/query.ts";
+import { customerIn, FOR_A_KEY, forwarded } from "./customers.ts";
 import { partitionOf } from "./routes/streams.ts";
 
 export interface PartitionApps {
@@ -19,9 +21,6 @@ export interface PartitionApps {
 
 /** The paths that every partition's app answers alike, even if its store is down. */
 const WITHOUT_STORE = /^\/(?:dashboard(?:\/.*)?|openapi\.json|v1\/access)?$/;
-
-/** The paths that may follow `/for/KEY`. Others would seem to cover that key, but cover its whole partition. */
-const FOR_A_KEY = /^\/(?:health|v1\/partitions|v1\/queues\/[^/]+\/(?:batch|jobs|(?:jobs|groups)\/.+))$/;
 
 /** Splits a path into the part that selects a partition, if it has one, and the path within the app. */
 export function splitPath(path: string): [scope: string, rest: string] {
@@ -39,8 +38,7 @@ export function partitionsApp({
     const [scope, path] = splitPath(url.pathname);
     url.pathname = path;
     const forward = async (name: string): Promise<Response> => {
-      const { method, headers, body, signal } = request;
-      const own = new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
+      const own = forwarded(request, url, customerIn(scope));
       partitionOf.set(own, name);
       return await appOf(name)(own);
     };
@@ -92,14 +90,8 @@ export function partitionsApp({
 
 function chosen(list: PartitionList, scope: string): string {
   const [, kind, text] = scope.split("/") as [string, string, string];
-  if (kind === "partitions") return list.named(text);
-  let key = "";
-  try {
-    key = decodeURIComponent(text);
-  } catch {
-    // It is refused like a missing key.
-  }
-  return list.of(key);
+  // A key that cannot be decoded is refused like a missing one.
+  return kind === "partitions" ? list.named(text) : list.of(customerIn(scope) ?? "");
 }
 
 /** Returns the partition that answers a stream request. It refuses a token that was not signed for it. */

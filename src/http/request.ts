@@ -14,6 +14,7 @@ import {
   BrokerError,
   BrokerRefusedError,
   EnqueueError,
+  IdTakenError,
   InboxFullError,
   InvalidBodyError,
   InvalidOptionError,
@@ -29,6 +30,7 @@ import {
 } from "../errors.ts";
 import { JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
 import type { LogSink } from "../log.ts";
+import { ID_TAKEN_REASON } from "../producer/taken_ids.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { queryOf } from "../util/query.ts";
 import { isPlain, options, validate, wholeText } from "../util/validate.ts";
@@ -100,6 +102,7 @@ function refusalOf(error: Error): Refusal | undefined {
   if (error instanceof Refusal) return error;
   if (error instanceof InvalidBodyError) return new Refusal(422, error.code, error.reason);
   if (error instanceof TooLargeError) return new Refusal(413, error.code, error.message);
+  if (error instanceof IdTakenError) return new Refusal(409, error.code, ID_TAKEN_REASON);
   if (error instanceof InboxFullError) return new Refusal(429, error.code, error.message);
   if (error instanceof NotSupportedError) return new Refusal(501, error.code, error.message);
   if (error instanceof UnknownJobError) return unknownJob();

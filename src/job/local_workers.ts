@@ -4,7 +4,9 @@
  *
  * @module
  */
+
 import type { Broker, NewJob } from "../broker.ts";
+import type { IsVisible } from "./visible_jobs.ts";
 
 /** A worker's side of one queue. */
 export interface LocalWorker {
@@ -12,9 +14,10 @@ export interface LocalWorker {
   claimWith<T>(job: NewJob | undefined, send: () => T): T;
   /**
    * Returns undefined unless the job came here through `claimWith`, and has not ended. The promise resolves
-   * when the job leaves this worker, with its result as JSON if the broker has stored one.
+   * when the job leaves this worker, with its result as JSON if the broker has stored one and the caller
+   * may see the job.
    */
-  resultOf(id: string): Promise<string | undefined> | undefined;
+  resultOf(id: string, isVisible: IsVisible): Promise<string | undefined> | undefined;
 }
 
 const workers = new WeakMap<Broker, Map<string, LocalWorker>>();

@@ -12,6 +12,7 @@ import { BrokerError, EnqueueError } from "../errors.ts";
 import type { Producer } from "./producer.ts";
 import { sendSkippingInvalid } from "./skip_invalid.ts";
 import { SPLIT_VALUE, SplitValues } from "./split_values.ts";
+import { ID_TAKEN_REASON } from "./taken_ids.ts";
 
 export interface AcceptedLine {
   /** The line's number, from 1. Blank lines count. */
@@ -24,8 +25,11 @@ export interface AcceptedLine {
 
 export interface RejectedLine {
   readonly line: number;
-  /** `too-large`: longer than `maxBodyBytes`. The others say what is wrong with the body. */
-  readonly code: "too-large" | BodyFault["code"];
+  /**
+   * `too-large`: longer than `maxBodyBytes`. `id-taken`: a job of another key holds its id. The others say
+   * what is wrong with the body.
+   */
+  readonly code: "too-large" | "id-taken" | BodyFault["code"];
   /** Says why in a sentence that holds nothing of the line. */
   readonly reason: string;
 }
@@ -146,6 +150,7 @@ async function enqueueLines(
           left.map(({ body, id }) => ({ ...job, body, id })),
         ),
       ({ line }, reason) => rejected.push({ line, code: "mismatch", reason }),
+      ({ line }) => rejected.push({ line, code: "id-taken", reason: ID_TAKEN_REASON }),
     );
     rejected.sort((a, b) => a.line - b.line);
     return { accepted: enqueued.map((one, i) => ({ line: jobs[i]!.line, ...one })), rejected };

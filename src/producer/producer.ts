@@ -31,6 +31,7 @@ import type { JobResult, Returning } from "../define/result_type.ts";
 import type { SignalName } from "../define/wait_options.ts";
 import { BrokerRefusedError, EnqueueError, NotSupportedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
+import { customerOf, forCustomer, seenBy, visibleTo, withCustomersKey } from "../job/customers.ts";
 import { planEnqueue } from "../job/enqueue/new_groups.ts";
 import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "../job/enqueue/new_jobs.ts";
 import {
@@ -43,9 +44,10 @@ import {
 import { limitedKeys, limitKey } from "../job/key_limits.ts";
 import type { BulkAction, BulkResult, RunPage } from "../job/list/types.ts";
 import { type PausedKey, pausedKeys, pauseKey, resumeKey } from "../job/paused_keys/changes.ts";
+import { withVisibleJobs } from "../job/visible_jobs.ts";
 import type { Signalled } from "../job/waits/signal.ts";
 import type { LogSink } from "../log.ts";
-import { shownId } from "../names.ts";
+import { shownId, storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
 import { isPromise, withDeadline } from "../util/async.ts";
@@ -70,6 +72,7 @@ import { type EnqueueFailure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetrie
 import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "./run_queries.ts";
 import { SharedRequests } from "./shared_requests.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
+import { assertNoneRefused, assertOneKeyPerId, isRefused } from "./taken_ids.ts";
 import {
   clearStates,
   endBackoffs,
@@ -124,7 +127,7 @@ export class Producer {
     this.#queues = new OpenQueues({ broker, platform, requestTimeoutMs, create: true });
     // Looking for a job creates no queue.
     this.#existing = new OpenQueues({ broker, platform, requestTimeoutMs, create: false });
-    this.#jobs = new SingleJobs(broker, platform, requestTimeoutMs, (queue) => this.#existing.get(queue));
+    this.#jobs = new SingleJobs(broker, platform, requestTimeoutMs, (queue) => this.#seen(queue));
   }
 
   /**
@@ -158,6 +161,7 @@ export class Producer {
    * @throws {InvalidOptionError} when an option cannot be used.
    * @throws {NotSupportedError} when the broker cannot do what an option asks for.
    * @throws {TooLargeError} when the body is larger than the broker takes.
+   * @throws {IdTakenError} when a job of another key holds the id. Nothing was enqueued.
    * @throws {EnqueueError} when the broker failed, so that the job may or may not be in the queue.
    * @throws {BrokerError} when the queue could not be opened, or the broker refuses this client. Nothing was
    * enqueued.
@@ -176,7 +180,9 @@ export class Producer {
    * With `whenDone`, another job is enqueued when all of these are done. Each result then has the id of
    * the `group`.
    *
-   * @throws as `jobs.enqueue`. An `EnqueueError` says how many jobs were accepted.
+   * @throws as `jobs.enqueue`. An `EnqueueError` says how many jobs were accepted. An `IdTakenError` has the
+   * ids of the refused jobs, and all others are in the queue. But if two keys share an id within the call,
+   * nothing is sent.
    */
   async enqueueMany<Input>(
     queue: QueueRef<Input>,
@@ -184,7 +190,12 @@ export class Producer {
     group: GroupOptions = {},
   ): Promise<readonly (Enqueued & { readonly group?: string })[]> {
     const isEmpty = jobs?.length === 0;
-    const planned = await planEnqueue(this.#target, queue, jobs, group);
+    const planned = await planEnqueue(
+      this.#target,
+      queue,
+      this.#withKeys(queue, jobs),
+      this.#groupIn(queue, group),
+    );
     const id = planned.jobs[0]?.opens?.id;
     try {
       const enqueued = await this.#send(planned.queue, planned.jobs, {
@@ -211,7 +222,7 @@ export class Producer {
    * @throws {NotSupportedError} when the broker does not store groups. So do the next two methods.
    */
   async group(queue: QueueName, id: string): Promise<GroupDetails | undefined> {
-    return findGroup(await this.#existing.get(queue), id);
+    return findGroup(await this.#seen(queue), id);
   }
 
   /** Returns a page of the queue's groups that have not ended, in the order of their ids. */
@@ -221,7 +232,7 @@ export class Producer {
 
   /** Drops a group and its `whenDone` job. Its members go on. Returns false if there is no such group. */
   async cancelGroup(queue: QueueName, id: string): Promise<boolean> {
-    return cancelGroup(await this.#existing.get(queue), id);
+    return cancelGroup(await this.#seen(queue), id);
   }
 
   /**
@@ -243,7 +254,7 @@ export class Producer {
             ...this.#target,
             platform: { randomId: repeatableIds(requestId), wallNow: () => this.#platform.wallNow() },
           };
-    const newJobs = toNewJobs(target, queue, jobs, (body, purpose) => {
+    const newJobs = toNewJobs(target, queue, this.#withKeys(queue, jobs), (body, purpose) => {
       if (body instanceof Uint8Array) return body;
       if (typeof body === "string") return wellFormed(body);
       throw invalid("body", body, purpose, "expected a string or a Uint8Array");
@@ -418,6 +429,7 @@ export class Producer {
    * @throws {UnknownJobError} when there is no such run, unless `start` or `keep` is set.
    * @throws {TooLargeError} when the value is too large.
    * @throws {InboxFullError} when the run has too many unread messages.
+   * @throws {IdTakenError} when `start` has a key, and a run of another key holds the id.
    */
   send<Input, Value = unknown>(
     queue: QueueRef<Input>,
@@ -426,12 +438,23 @@ export class Producer {
     value?: NoInfer<Value>,
     options?: SendOptions<NoInfer<Input>>,
   ): Promise<SendResult> {
+    const customer = customerOf(queue);
+    const start = withCustomersKey(options?.start, customer, this.#broker);
+    const key = start?.key && storedId(start.key);
+    const isCustomers = visibleTo(customer);
     const to: Recipient = {
       ...this.#target,
+      customer,
       name: queue.name,
       isWorkflow: isWorkflow(queue),
       requestTimeoutMs: this.#requestTimeoutMs,
-      open: async (create) => (create ? (await this.#whole(queue)).queue : this.#existing.get(queue)),
+      open: async (create) => {
+        if (create) return (await this.#whole(queue)).queue;
+        if (key === undefined) return this.#seen(queue);
+        // The message is not for another key's run. With that run hidden, the start meets its id.
+        const opened = await this.#existing.get(queue);
+        return withVisibleJobs(opened, (job) => (job.key ?? key) === key && isCustomers(job));
+      },
       plan: async (start) => {
         const [job] = (await planEnqueue(this.#target, queue as QueueRef, [start], {})).jobs as [NewJob];
         return {
@@ -441,7 +464,7 @@ export class Producer {
         };
       },
     };
-    return sendMessage(to, id, name, value, options);
+    return sendMessage(to, id, name, value, start === options?.start ? options : { ...options, start });
   }
 
   /**
@@ -517,6 +540,29 @@ export class Producer {
     return { ...this.#target, queue, isWorkflow: isWorkflow(definition) };
   }
 
+  /** Returns the queue for a call by id. A customer's call sees no job of another customer in it. */
+  async #seen(definition: QueueName): Promise<BrokerQueue> {
+    return seenBy(customerOf(definition), await this.#existing.get(definition));
+  }
+
+  #withKeys<Job>(queue: QueueRef, jobs: readonly Job[]): readonly Job[] {
+    const customer = customerOf(queue);
+    if (customer === undefined || !Array.isArray(jobs)) return jobs;
+    return jobs.map((job) => withCustomersKey(job, customer, this.#broker));
+  }
+
+  /** The job that follows a customer's group is that customer's too. */
+  #groupIn(queue: QueueRef, group: GroupOptions): GroupOptions {
+    const customer = customerOf(queue);
+    if (customer === undefined || !group.whenDone) return group;
+    const { queue: next, job } = group.whenDone;
+    const whenDone = {
+      queue: forCustomer(next, customer),
+      job: withCustomersKey(job, customer, this.#broker),
+    };
+    return { ...group, whenDone };
+  }
+
   get #target() {
     return { broker: this.#broker, platform: this.#platform, log: this.#log, findsJobs: true };
   }
@@ -528,6 +574,7 @@ export class Producer {
     { requestId, mayBePartial }: { requestId?: string | undefined; mayBePartial?: boolean } = {},
   ): Promise<readonly Enqueued[]> {
     if (given.length === 0) return [];
+    assertOneKeyPerId(definition.name, given);
     let jobs = given;
     if (given.some((job) => hasDeadline(job) || (this.#callsInLine > 0 && (job.key ?? job.unique)))) {
       this.#callsInLine += 1;
@@ -552,12 +599,13 @@ export class Producer {
       const { chunk, bytes } = nextChunk(jobs, sizesWithGroup, done.length, most);
       const name = requestId === undefined ? undefined : `${requestId}:${done.length}`;
       const sent = await this.#sendChunk(queue, chunk, bytes, name, mayBePartial);
-      if ("error" in sent) throw failure(queue.name, sent, done.length, chunk.length, jobs.length);
+      if ("error" in sent) throw failure(queue.name, sent, done, chunk.length, jobs.length);
       const shown = sent.map((one, index) => (chunk[index]?.dedupe ? { ...one, id: shownId(one.id) } : one));
       done.push(...shown);
       warnOfOwnSuccessor(queue.name, chunk, shown);
     }
     this.#jobs.enqueuedAt = this.#platform.now();
+    assertNoneRefused(queue.name, done);
     return done;
   }
 
@@ -637,19 +685,21 @@ class OpenQueues {
   }
 
   get(definition: QueueName): Promise<BrokerQueue> {
-    const { name } = definition;
-    const known = this.#queues.get(name);
+    const { name, dedupeWindowMs } = definition;
+    // A handle keeps the window that it was opened with, and two definitions of a name may differ in that.
+    const handle = `${name} ${dedupeWindowMs}`;
+    const known = this.#queues.get(handle);
     if (known !== undefined) return known;
     const { broker, requestTimeoutMs, create } = this.#options;
     const forget = (): void => {
-      if (this.#queues.get(name) === opening) this.#queues.delete(name);
+      if (this.#queues.get(handle) === opening) this.#queues.delete(handle);
     };
     const settings = { ...defaultSettings(definition), requestTimeoutMs, create };
     // A handle that has seen its queue vanish refuses every call. A new one asks the broker again.
     const queue = noticingRefusals(broker.queue(name, settings), forget);
     // Some brokers create a queue with the first enqueue, which saves a request.
     const opening = create && queue.opensOnEnqueue === true ? Promise.resolve(queue) : this.#open(queue);
-    this.#queues.set(name, opening);
+    this.#queues.set(handle, opening);
     // If opening fails, the next call tries again.
     opening.catch(forget);
     return opening;
@@ -698,8 +748,8 @@ const warned = new Set<string>();
  */
 function warnOfOwnSuccessor(queue: string, jobs: readonly NewJob[], sent: readonly Enqueued[]): void {
   if (warned.has(queue)) return;
-  for (const [index, { id, duplicate }] of sent.entries()) {
-    const mayBeOwn = duplicate && jobs[index]?.unique === undefined;
+  for (const [index, { id, duplicate, isHeldByOtherKey }] of sent.entries()) {
+    const mayBeOwn = duplicate && !isHeldByOtherKey && jobs[index]?.unique === undefined;
     const running = mayBeOwn ? findRunningJob(queue, id) : undefined;
     if (running === undefined) continue;
     warned.add(queue);
@@ -709,21 +759,24 @@ function warnOfOwnSuccessor(queue: string, jobs: readonly NewJob[], sent: readon
   }
 }
 
-/** Returns the error for an enqueue that failed after `done` of `all` jobs, in a request of `sent` jobs. */
+/** Returns the error for an enqueue that of `all` jobs that failed after `results`, in a request of `sent` jobs. */
 function failure(
   queue: string,
   { error, unchanged }: EnqueueFailure,
-  done: number,
+  results: readonly Enqueued[],
   sent: number,
   all: number,
 ): Error {
   // A BrokerRefusedError promises that nothing was enqueued, so it is thrown as it is.
-  if (error instanceof BrokerRefusedError && unchanged && done === 0) return error;
-  const unsure = unchanged ? "" : `, the next ${sent} may be`;
+  if (error instanceof BrokerRefusedError && unchanged && results.length === 0) return error;
+  // A caller repeats the call from the first job that is not accepted, and then hears of its taken id.
+  const done = results.some(isRefused) ? results.findIndex(isRefused) : results.length;
+  const uncertain = results.length - done + (unchanged ? 0 : sent);
+  const unsure = uncertain === 0 ? "" : `, the next ${uncertain} may be`;
   return new EnqueueError(
     `Could not enqueue to queue ${queue}: ${error.message} (${done} of ${all} jobs are in the queue${unsure})`,
     done,
-    unchanged ? 0 : sent,
+    uncertain,
     { cause: error },
   );
 }

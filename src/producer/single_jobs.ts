@@ -22,6 +22,7 @@ import {
   UnknownJobError,
 } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
+import { customerOf, visibleTo } from "../job/customers.ts";
 import { type GroupTies, shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { tagsOf } from "../job/list/entries.ts";
@@ -233,7 +234,7 @@ export class SingleJobs {
       (await this.#openQueue(queue)).watchJob?.(storedId(id), listener);
     const [broker, platform] = [this.#broker, this.#platform];
     const startedAt = platform.now();
-    const here = localWorkerOf(broker, queue.name)?.resultOf(storedId(id));
+    const here = localWorkerOf(broker, queue.name)?.resultOf(storedId(id), visibleTo(customerOf(queue)));
     if (here) {
       let json: string | undefined;
       await sleep(platform, Math.min(HERE_MS, timeoutMs / 2), signal, async (end) => {

@@ -9,12 +9,18 @@
 
 import type { Broker, Delivery, NewJob } from "../broker.ts";
 import { addLocalWorker, type LocalWorker, localWorkerOf } from "../job/local_workers.ts";
+import type { IsVisible } from "../job/visible_jobs.ts";
 import type { ConsumerView } from "../loop/loop.ts";
 import type { RequestView } from "../loop/views.ts";
 import { outsideHandlers } from "../util/async.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 
-type Result = PromiseWithResolvers<string | undefined>;
+interface HandedOver {
+  /** The job that the claim has brought. If the id was taken, that is its holder. */
+  delivery?: Delivery | undefined;
+  /** Set once a caller waits. */
+  result?: PromiseWithResolvers<string | undefined>;
+}
 
 /** True during `together`, which takes only one claim. */
 let isPairing = false;
@@ -23,8 +29,8 @@ export class HandOver implements LocalWorker {
   readonly #broker: Broker;
   readonly #consumer: ConsumerView;
   readonly #deps: HandlerRunnerDeps;
-  /** The ids of the jobs that were handed over, each with what its callers await. */
-  readonly #results = new Map<string, Result | undefined>();
+  /** The jobs that were handed over, by their ids. */
+  readonly #results = new Map<string, HandedOver>();
   /** The one that the claim in flight should bring. */
   #expected: string | undefined;
   #remove: (() => void) | undefined;
@@ -64,7 +70,7 @@ export class HandOver implements LocalWorker {
     // A `unique` id may name two jobs at once, and only the broker knows which one a caller means.
     if (job && !job.unique && this.#deps.context.options.keepDone && !this.#results.has(job.id)) {
       this.#expected = job.id;
-      this.#results.set(job.id, undefined);
+      this.#results.set(job.id, {});
     }
     state.worker.runDetached(changed);
     return sent as T;
@@ -80,25 +86,28 @@ export class HandOver implements LocalWorker {
     return send();
   }
 
-  resultOf(id: string): Promise<string | undefined> | undefined {
-    if (!this.#results.has(id)) return undefined;
-    const result: Result = this.#results.get(id) ?? Promise.withResolvers();
-    this.#results.set(id, result);
-    return result.promise;
+  resultOf(id: string, isVisible: IsVisible): Promise<string | undefined> | undefined {
+    const job = this.#results.get(id);
+    if (job === undefined) return undefined;
+    job.result ??= Promise.withResolvers();
+    return job.result.promise.then((json) => (job.delivery && isVisible(job.delivery) ? json : undefined));
   }
 
   /** Call with the jobs of each claim. */
   claimed(deliveries: readonly Delivery[]): void {
     const expected = this.#expected;
     this.#expected = undefined;
-    if (expected !== undefined && !deliveries.some(({ id }) => id === expected)) this.left(expected);
+    if (expected === undefined) return;
+    const job = this.#results.get(expected);
+    if (job) job.delivery = deliveries.find(({ id }) => id === expected);
+    if (job?.delivery === undefined) this.left(expected);
   }
 
   /** Call when a job is settled, lost or cancelled. */
   left(id: string, storedResult?: string): void {
     // Usually nobody waits. This saves hashing the id of each job.
     if (this.#results.size === 0) return;
-    this.#results.get(id)?.resolve(storedResult);
+    this.#results.get(id)?.result?.resolve(storedResult);
     this.#results.delete(id);
   }
 }

@@ -12,7 +12,13 @@ import {
   supports,
 } from "../broker.ts";
 import { CHILD_HEADER, RUN_HEADER } from "../define/checked.ts";
-import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
+import {
+  IdTakenError,
+  NotSupportedError,
+  RunRefusedError,
+  TooLargeError,
+  UnknownJobError,
+} from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { EXPIRES_HEADER } from "../job/enqueue/new_jobs.ts";
 import { withoutTies } from "../job/groups/headers.ts";
@@ -196,6 +202,10 @@ export async function restartRun(
     const [added] = await queue.enqueue(control.id, [
       { id: job.id, body, headers, priority, key, delayMs: 0, ...holding, saved: text },
     ]);
+    if (added?.isHeldByOtherKey) {
+      const why = "a job of another key has its id. Enqueue a new run with another id";
+      throw new IdTakenError(`Cannot restart run ${id} of queue ${queue.name}: ${why}`, queue.name, [id]);
+    }
     if (added?.duplicate) throw new RunRefusedError(id, "restart", "another run or a dead letter has its id");
     await listAsReady(queue, [job], platform.wallNow());
   } else {

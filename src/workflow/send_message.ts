@@ -72,6 +72,8 @@ export interface Recipient {
   readonly broker: Broker;
   readonly platform: Platform;
   readonly name: string;
+  /** The customer on whose behalf the message is sent. */
+  readonly customer: string | undefined;
   /** Undefined if the caller does not know the queue's handler. */
   readonly isWorkflow: boolean | undefined;
   readonly requestTimeoutMs: number;
@@ -255,12 +257,13 @@ class Sending {
 
   async keep(forMs: number): Promise<SendResult> {
     const signal = this.#signal;
+    const { customer, platform } = this.#to;
     const others = (messages: readonly KeptMessage[]): KeptMessage[] =>
-      messages.filter((one) => one.signal[0] !== signal[0]);
+      messages.filter((one) => one.signal[0] !== signal[0] || one.customer !== customer);
     await this.#changeKept((messages) => {
       if (others(messages).length < messages.length) return messages;
       if (lengthOf([signal, ...messages.map((one) => one.signal)]) > MAX_INBOX_LENGTH) throw this.#full();
-      return [...messages, { signal, until: Math.floor(this.#to.platform.wallNow()) + forMs }];
+      return [...messages, { signal, customer, until: Math.floor(platform.wallNow()) + forMs }];
     });
     // The run may have come, and looked for its messages, just before this one was stored.
     const result = await this.deliver();

@@ -79,6 +79,7 @@ const SHARED_ERRORS = byStatus(COMMON_ERRORS);
 const PARTITIONS = [
   "In an app with partitions, begin each path with `/partitions/NAME`.",
   "To enqueue, or to reach one job or group, `/for/KEY` chooses a key's partition.",
+  "With or without partitions, it gives new jobs that key, and hides the jobs of other keys' `/for/KEY`.",
   "`GET /v1/partitions` lists the names, and `GET /for/KEY/v1/partitions` returns the key's.",
   "A path without a prefix gets 400 with the code `partition-required` and the list `partitions`.",
   "An unknown name gets 404 with the code `unknown-partition`.",

@@ -162,7 +162,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       207: response.COMPONENTS.EnqueuedLines,
       422: response.COMPONENTS.EnqueuedLines,
     },
-    errors: ["cut-off", "too-large", "encoded", "invalid-body", "not-supported"],
+    errors: ["cut-off", "too-large", "encoded", "invalid-body", "not-supported", "id-taken"],
   },
   "POST /v1/queues/{queue}/batch": {
     id: "enqueueBatch",
@@ -171,7 +171,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     description: "Repeating a request with the same `requestId` adds nothing, and returns the same response.",
     options: BATCH_OPTIONS,
     responses: { 200: response.ENQUEUED_BATCH },
-    errors: ["invalid-body", "not-supported"],
+    errors: ["invalid-body", "not-supported", "id-taken"],
   },
   "GET /v1/queues/{queue}/jobs/{id}": {
     id: "getJob",
@@ -230,7 +230,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Repeats an ended or blocked run, from its beginning or from the call named in `from`",
     options: RESTART,
     responses: { 200: response.CHANGED_RUN },
-    errors: ["not-supported", "run-refused"],
+    errors: ["not-supported", "run-refused", "id-taken"],
   },
   "GET /v1/runs": {
     id: "listRuns",
@@ -289,7 +289,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       "`value` is any JSON of up to 64,000 characters, by default `true`. The run receives only one message with this name and `id`. If the run may not exist yet, pass `start` to enqueue it, or `keepMs` to keep the message for that long. `keep` takes a duration such as `1 day`. The inbox is full at 200,000 unread characters.",
     options: MESSAGE_OPTIONS,
     responses: { 200: response.SENT },
-    errors: ["not-supported", "run-refused", "invalid-body", "inbox-full"],
+    errors: ["not-supported", "run-refused", "invalid-body", "inbox-full", "id-taken"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/stream-token": {
     id: "createStreamToken",

@@ -431,7 +431,7 @@ const lines = {
   rejected: v.array(
     shape<RejectedLine>({
       line: lineNumber,
-      code: v.picklist(["too-large", "malformed", "mismatch"]),
+      code: v.picklist(["too-large", "id-taken", "malformed", "mismatch"]),
       reason: text,
     }),
   ),
@@ -451,6 +451,10 @@ const ERROR = v.object({
   error: described(text, "A sentence for people"),
   code: described(v.picklist(codes), "A word for programs"),
   index: v.optional(described(count, "The number of the job that was refused, from 0")),
+  indexes: v.optional(
+    described(v.array(count), "The numbers of the jobs whose id another key holds, from 0"),
+  ),
+  others: v.optional(described(v.array(ENQUEUED), "The results of the other jobs. Empty if none was sent")),
   queues: v.optional(v.array(text)),
   remaining: v.optional(described(v.array(text), "The ids for which a redrive had no request left")),
   allow: v.optional(v.array(text)),

@@ -1,18 +1,19 @@
 /**
- * The methods of `jobs.for(key)`. They seem to cover one customer, but a partition holds many.
+ * The methods of `jobs.for(key)`. They act for one customer, in a broker that holds many.
  *
  * @module
  */
+
 import { InvalidOptionError } from "../../../src/errors.ts";
+import { forCustomer } from "../../../src/job/customers.ts";
 import type { RunQuery } from "../../../src/producer/run_queries.ts";
 import { METHOD_NAMES, METHODS, type MethodName } from "../methods.ts";
 import type { ProducerMethods } from "../producer/lazy_producer.ts";
 
-const GUARDED: readonly MethodName[] = METHOD_NAMES.filter((name) => METHODS[name].covers !== "named");
-
 export function forOneKey<Methods extends ProducerMethods>(partition: Methods, key: string): Methods {
-  const guarded = async (name: MethodName, args: unknown[]): Promise<unknown> => {
+  const call = async (name: MethodName, args: unknown[]): Promise<unknown> => {
     const { covers } = METHODS[name];
+    if (covers === "named") args[0] = forCustomer(args[0], key);
     if (covers === "queue")
       throw new InvalidOptionError(
         `jobs.for(key).${name} would cover other customers too. Use the filter key, or loop over jobs.partitions`,
@@ -26,7 +27,8 @@ export function forOneKey<Methods extends ProducerMethods>(partition: Methods, k
   };
   return {
     ...partition,
-    ...Object.fromEntries(GUARDED.map((name) => [name, (...args: unknown[]) => guarded(name, args)])),
+    ...Object.fromEntries(METHOD_NAMES.map((name) => [name, (...args: unknown[]) => call(name, args)])),
+    with: (transaction: object) => forOneKey(partition.with(transaction), key),
   };
 }
 

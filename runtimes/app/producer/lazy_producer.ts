@@ -3,8 +3,9 @@
  *
  * @module
  */
+import type { Declared } from "../../../src/define/declared.ts";
 import type { QueueName } from "../../../src/define/enqueue_options.ts";
-import { BrokerError, EnqueueError, QueueAbsentError } from "../../../src/errors.ts";
+import { BrokerError, EnqueueError, IdTakenError, QueueAbsentError } from "../../../src/errors.ts";
 import type { Producer } from "../../../src/producer/producer.ts";
 import type { Host } from "../host.ts";
 import {
@@ -14,6 +15,7 @@ import {
   type MethodName,
   type ResultOf,
   snapshot,
+  withDeclaredQueues,
   withHeaders,
 } from "../methods.ts";
 import type { AppHeaders } from "../options/headers.ts";
@@ -29,24 +31,26 @@ export interface ProducerMethods extends Omit<Producer, "with"> {
 interface App {
   readonly headers: AppHeaders | undefined;
   readonly waking: Waking;
+  readonly declared: Declared;
   onEnqueued(queue: QueueName): void;
   /** True if the queue is in the app's `queues`, so that its name is no mistake. */
   owns(queue: QueueName): boolean;
 }
 
 export function lazyProducer(produce: Host["produce"], app: App, isInTransaction = false): ProducerMethods {
-  const { headers, waking } = app;
+  const { headers, waking, declared } = app;
   const call = async <Name extends MethodName>(name: Name, given: ArgumentsOf<Name>): Promise<unknown> => {
     const { writes, staysInQueue, enqueues, addedReadyJob, ifUnused } = METHODS[name];
-    const args = snapshot(name, headers ? withHeaders(name, given, headers) : given);
+    const named = withDeclaredQueues(name, given, declared);
+    const args = snapshot(name, headers ? withHeaders(name, named, headers) : named);
     const queue = args[0] as QueueName;
     let result: ResultOf<Name>;
     try {
       result = await produce((producer) => Reflect.apply(producer[name], producer, args));
     } catch (error) {
       if (error instanceof QueueAbsentError && ifUnused && app.owns(queue)) return ifUnused();
-      // The change may have arrived.
-      if (writes && (error instanceof EnqueueError || error instanceof BrokerError))
+      // The change may have arrived, or a part of it.
+      if (writes && [EnqueueError, BrokerError, IdTakenError].some((kind) => error instanceof kind))
         await waking.changed([], { isInTransaction });
       throw error;
     }
@@ -59,7 +63,8 @@ export function lazyProducer(produce: Host["produce"], app: App, isInTransaction
   const methods = METHOD_NAMES.map((name) => [name, (...args: ArgumentsOf<MethodName>) => call(name, args)]);
   return {
     ...Object.fromEntries(methods),
-    result: (...args: ArgumentsOf<"result">) => resultUntilClose(produce, ...args),
+    result: (...args: ArgumentsOf<"result">) =>
+      resultUntilClose(produce, ...withDeclaredQueues("result", args, declared)),
     with: (transaction) =>
       lazyProducer(
         (work, onClose) => produce((producer) => work(producer.with(transaction)), onClose),

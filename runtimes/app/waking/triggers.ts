@@ -60,8 +60,10 @@ export function waking({ waker }: Settings, host: () => Host, partition?: string
     after: (draining) => needed()?.after(platform(), partition, draining) ?? draining,
     route: (route) => async (request) => {
       const response = await route(request);
-      // A request that is too large may have enqueued its first lines.
-      const own = request.method === "POST" && (response.ok || response.status === 413) && needed();
+      // A request that is too large may have enqueued its first lines, and a batch its jobs with free ids.
+      const isPartial =
+        response.status === 413 || (response.status === 409 && request.url.endsWith("/batch"));
+      const own = request.method === "POST" && (response.ok || isPartial) && needed();
       if (own && response.ok && new URL(request.url).pathname.endsWith("/v1/drain")) {
         const report = (await response.clone().json()) as DrainReport;
         own.drained(platform(), partition, report, { hasAllQueues: false });

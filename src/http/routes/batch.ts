@@ -13,8 +13,10 @@ import { isValueTooDeep, TOO_DEEP } from "../../define/json.ts";
 import type { QueueDefinition } from "../../define/queue.ts";
 import { InvalidBodyError } from "../../errors.ts";
 import { JOB_DURATIONS, JOB_OPTIONS } from "../../job/enqueue/new_jobs.ts";
+import { RefusedJobsError, TAKEN_ID_CURE, whatIsStored } from "../../producer/taken_ids.ts";
 import { fromBase64 } from "../../util/base64.ts";
 import { options } from "../../util/validate.ts";
+import { forCaller } from "../customers.ts";
 import {
   assertNoParameters,
   CHANGE_METHODS,
@@ -44,7 +46,7 @@ export const BATCH_OPTIONS = options({
 });
 
 /**
- * Returns the route. If one job cannot be enqueued, none is. A request that is repeated with its `requestId`
+ * Returns the route. If one job is invalid, none is enqueued. A request that is repeated with its `requestId`
  * adds nothing, and returns the same.
  */
 export function batchRoute({
@@ -58,7 +60,7 @@ export function batchRoute({
   const routes = new Hono();
   routes.post("/queues/:queue/batch", async (c) => {
     assertNoParameters(c, "The jobs and their options are JSON in the request's body");
-    const queue = registry.define(c.req.param("queue"));
+    const queue = forCaller(c, registry.define(c.req.param("queue")));
     const { requestId, jobs } = await jsonOptionsOf(c.req.raw, BATCH_OPTIONS, maxRequestBytes);
     if (jobs.length > maxLines) {
       throw new Refusal(
@@ -83,6 +85,12 @@ export function batchRoute({
     } catch (error) {
       if (error instanceof InvalidBodyError) {
         throw new Refusal(422, error.code, `Job ${error.index}: ${error.reason}`, { index: error.index });
+      }
+      if (error instanceof RefusedJobsError) {
+        const { indexes, others } = error;
+        const why = `Job ${indexes.join(", ")}: a job of another key has its id`;
+        const message = `${why}. ${whatIsStored(others)}. ${TAKEN_ID_CURE}`;
+        throw new Refusal(409, error.code, message, { indexes, others });
       }
       return refuseOption(error);
     }

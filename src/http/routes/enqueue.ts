@@ -12,6 +12,7 @@ import { BrokerError } from "../../errors.ts";
 import { storedId } from "../../names.ts";
 import { type AcceptedLine, ingestLines, lineId, type RejectedLine } from "../../producer/ndjson.ts";
 import type { Producer } from "../../producer/producer.ts";
+import { forCaller } from "../customers.ts";
 import type { QueueRegistry } from "../registry.ts";
 import {
   assertNoParameters,
@@ -43,7 +44,7 @@ export interface EnqueueRouteOptions {
 export function enqueueRoutes(options: EnqueueRouteOptions): Hono {
   const routes = new Hono();
   routes.post("/queues/:queue/jobs", async (c) => {
-    const queue = options.registry.define(c.req.param("queue"));
+    const queue = forCaller(c, options.registry.define(c.req.param("queue")));
     assertNoParameters(c, JOB_OPTIONS_HELP);
     if ((c.req.header("content-encoding") ?? "identity") !== "identity") {
       throw new Refusal(415, "encoded", "The body is compressed. Send it uncompressed");

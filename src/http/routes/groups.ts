@@ -3,12 +3,14 @@
  *
  * @module
  */
+
 import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId } from "../../broker.ts";
 import { cancelGroup, findGroup, GROUP_ID, GROUPS_PER_PAGE, listGroups } from "../../job/groups/lookup.ts";
 import { options, wholeText } from "../../util/validate.ts";
+import { callersTarget } from "../customers.ts";
 import type { QueueRegistry } from "../registry.ts";
 import {
   assertNoParameters,
@@ -38,7 +40,8 @@ export function groupRoutes(registry: QueueRegistry): Hono {
 
   routes.get(`${path}/:group`, async (c) => {
     assertNoParameters(c);
-    const group = await findGroup(await registry.open(c.req.param("queue")), idOf(c));
+    const { queue } = await callersTarget(c, registry);
+    const group = await findGroup(queue, idOf(c));
     if (group === undefined) throw unknownGroup();
     return c.json(group);
   });
@@ -46,7 +49,7 @@ export function groupRoutes(registry: QueueRegistry): Hono {
 
   routes.post(`${path}/:group/cancel`, async (c) => {
     assertNoParameters(c);
-    const queue = await registry.open(c.req.param("queue"));
+    const { queue } = await callersTarget(c, registry);
     const id = idOf(c);
     if (!(await cancelGroup(queue, id))) throw unknownGroup();
     return c.json({ queue: queue.name, id });

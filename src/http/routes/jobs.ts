@@ -31,6 +31,7 @@ import {
   runJobNow,
 } from "../../workflow/control.ts";
 import { accessOf, allowedBodies, assertFullAccess } from "../auth.ts";
+import { callersTarget, forCaller } from "../customers.ts";
 import type { QueueRegistry } from "../registry.ts";
 import {
   assertNoParameters,
@@ -67,7 +68,7 @@ interface JobRouteOptions {
 export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
   const routes = new Hono();
   const path = "/queues/:queue/jobs/:id";
-  const targetOf = (c: Context): Promise<ControlTarget> => registry.target(c.req.param("queue") ?? "");
+  const targetOf = (c: Context): Promise<ControlTarget> => callersTarget(c, registry);
 
   routes.get(path, async (c) => {
     const { bodies, bodyStart, calls, state } = parametersOf(c, JOB_PARAMETERS);
@@ -86,7 +87,7 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
     await find(target, c);
     const [queue, id] = [target.queue.name, idOf(c)];
     const { signal } = c.req.raw;
-    const definition = await registry.find(queue);
+    const definition = forCaller(c, await registry.find(queue));
     const result = await producer.result(definition, id, { timeoutMs, signal }).catch((error) => {
       throw signal.aborted ? new Refusal(400, "cut-off", "The caller did not wait for the result") : error;
     });

@@ -17,6 +17,7 @@ import { assertTakesMessages } from "../../producer/refusals.ts";
 import { idFromSegment } from "../../util/id_paths.ts";
 import { flag, options } from "../../util/validate.ts";
 import { signalJob } from "../../workflow/control.ts";
+import { callersTarget, forCaller } from "../customers.ts";
 import {
   assertNoParameters,
   CHANGE_METHODS,
@@ -70,9 +71,9 @@ export function signalRoutes({
     });
     refuseOtherMethods(routes, path, CHANGE_METHODS);
   };
-  route("signal", async (c, queue, id, name) => {
+  route("signal", async (c, _, id, name) => {
     const value = await readValue(c.req.raw);
-    const target = await registry.target(queue);
+    const target = await callersTarget(c, registry);
     supported(target.queue, "signals", target.queue.signal);
     return signalJob(target, id, name, value).catch(refuse);
   });
@@ -86,7 +87,7 @@ export function signalRoutes({
     if (given.start && byteLength(storedBodyOf(registry.define(queue), 0, given.start.body)) > maxBodyBytes)
       throw new TooLargeError(`The body is larger than ${maxBodyBytes} bytes`);
     return producer
-      .send(await registry.find(queue), id, name, value, { ...given, keep: keepMs })
+      .send(forCaller(c, await registry.find(queue)), id, name, value, { ...given, keep: keepMs })
       .catch((error) => {
         if (!isEddyError(error)) throw error;
         // A refusal must not quote the id or the name.

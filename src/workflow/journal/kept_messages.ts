@@ -4,7 +4,9 @@
  *
  * @module
  */
+
 import type { Delivery, QueueRecord, RecordPage, RecordQuery, RecordQueue, Signal } from "../../broker.ts";
+import { visibleTo } from "../../job/customers.ts";
 import type { Write } from "../../job/pages.ts";
 import { hashOf } from "../../util/hash.ts";
 
@@ -12,6 +14,8 @@ export const KEPT_PREFIX = "inbox:";
 
 export interface KeptMessage {
   readonly signal: Signal;
+  /** The customer who has sent it. A run of another customer leaves it here. */
+  readonly customer?: string | undefined;
   /** When it expires, in Unix milliseconds. */
   readonly until: number;
 }
@@ -42,17 +46,24 @@ async function readKept(
   return { name, version: record?.version, messages };
 }
 
-/** Returns the messages that had not expired at the run's enqueue, and a write that empties their record. */
+/** Returns the messages that had not expired at the run's enqueue, and a write that removes them. */
 export async function takeKept(
   read: (query: RecordQuery) => Promise<RecordPage>,
-  { id, enqueuedAt }: Pick<Delivery, "id" | "enqueuedAt">,
+  run: Pick<Delivery, "id" | "enqueuedAt" | "headers">,
 ): Promise<{ readonly signals: Signal[]; readonly write?: Write }> {
+  const { id, enqueuedAt } = run;
   const { name, version, messages } = await readKept(read, id, enqueuedAt);
-  const signals = messages.map(({ signal }) => signal);
-  const value = JSON.stringify({ id, messages: [] } satisfies KeptMessages);
+  const isForRun = ({ customer }: KeptMessage): boolean => visibleTo(customer)(run);
+  const signals = messages.filter(isForRun).map(({ signal }) => signal);
+  const left = messages.filter((message) => !isForRun(message));
+  const value = JSON.stringify({ id, messages: left } satisfies KeptMessages);
   return version === undefined
     ? { signals }
-    : { signals, write: { name, version: "taken", value, dueInMs: 0 } };
+    : { signals, write: { name, version: "taken", value, dueInMs: timeLeftMs(left, enqueuedAt) } };
+}
+
+function timeLeftMs(messages: readonly KeptMessage[], now: number): number {
+  return Math.ceil(Math.max(now, ...messages.map(({ until }) => until)) - now);
 }
 
 /** Replaces a run's messages by those that `change` returns. Returns false if another writer came first. */
@@ -65,7 +76,7 @@ export async function changeKept(
   const { name, version: ifVersion, ...old } = await readKept((query) => queue.readRecords(query), id, now);
   const messages = change(old.messages);
   if (messages.length === old.messages.length) return true;
-  const dueInMs = Math.max(now, ...messages.map(({ until }) => until)) - now;
+  const dueInMs = timeLeftMs(messages, now);
   const value = JSON.stringify({ id, messages } satisfies KeptMessages);
   return queue.writeRecords([{ name, ifVersion, version, value, dueInMs }], []);
 }
