@@ -10,8 +10,8 @@ import type { RawBody } from "../broker.ts";
 import type { BodyIssue } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
 import { copyOfQueue } from "./handler_kinds.ts";
-import { isTextTooDeep, jsonOf, MAX_REPEATED_IN_BODY, TOO_DEEP } from "./json.ts";
-import { checkJsonBody } from "./json_losses.ts";
+import { isTextTooDeep, jsonOf, MAX_REPEATED_IN_BODY, shownPath, TOO_DEEP } from "./json.ts";
+import { JsonLossError, jsonLossIn } from "./json_losses.ts";
 import { jsonMistake } from "./json_mistakes.ts";
 import { expectsDate, keyOf, messagesFor } from "./schema_messages.ts";
 
@@ -64,14 +64,16 @@ export function joined<B extends ArrayBufferLike>(
 /**
  * Returns the value as it is stored.
  *
+ * @param onLoss gets the error for a part that JSON has lost. By default that is thrown.
  * @throws {TypeError} when the codec cannot hold the value.
  */
-export function encodeBody(codec: Codec, value: unknown, warn?: (text: string) => void): RawBody {
+export function encodeBody(codec: Codec, value: unknown, onLoss?: (error: TypeError) => void): RawBody {
   switch (codec) {
     case "json": {
       const json = withinDepth(toJson(value));
-      const warning = checkJsonBody(value, json);
-      if (warning !== undefined) warn?.(warning);
+      const loss = jsonLossIn("The body", value);
+      if (loss !== undefined && onLoss === undefined) throw loss;
+      if (loss !== undefined) onLoss?.(loss);
       return json;
     }
     case "text":
@@ -234,7 +236,8 @@ export function faultOf(
 /** Returns the fault of a body that a codec refused with this error. */
 export function malformed(error: unknown): BodyFault {
   const reason = (error as TypeError).message;
-  return { code: "malformed", reason, issues: [{ path: "", message: reason }] };
+  const path = error instanceof JsonLossError ? error.path : "";
+  return { code: "malformed", reason, issues: [{ path, message: reason }] };
 }
 
 /** The most issues that are reported for one body. */
@@ -289,29 +292,11 @@ export function describeIssues(all: readonly SchemaIssue[], body?: unknown): Bod
 
 type Issue = { readonly path?: readonly unknown[] | undefined };
 
-/** The longest path that is shown, in characters. */
-const MAX_PATH_LENGTH = 80;
-/** Keys that a schema's author would write. Other keys may be the sender's data, as those of a map are. */
-const PLAIN_KEY = /^(?:[A-Za-z_$][A-Za-z0-9_$]{0,39}|[0-9]{1,40})$/;
-
 /** Returns an issue's place for a sentence. */
 export function placeOf(issue: Issue): string {
   return pathOf(issue) || "the whole body";
 }
 
-/**
- * Returns an issue's path, such as `lines.3.price`. Keys that could be data are shown as `[…]`. Empty for the
- * whole body.
- */
 function pathOf(issue: Issue): string {
-  // No more parts than the longest path could show.
-  const path = (issue.path ?? [])
-    .slice(0, MAX_PATH_LENGTH)
-    .map((part) => {
-      const key = keyOf(part);
-      const text = typeof key === "string" || typeof key === "number" ? String(key) : "";
-      return PLAIN_KEY.test(text) ? text : "[…]";
-    })
-    .join(".");
-  return path.length > MAX_PATH_LENGTH ? `${path.slice(0, MAX_PATH_LENGTH - 1)}…` : path;
+  return shownPath(issue.path ?? [], keyOf);
 }

@@ -159,3 +159,28 @@ function count(text: string, char: string): number {
     found += 1;
   return found;
 }
+
+/** The longest path that is shown, in characters. */
+const MAX_PATH_LENGTH = 80;
+/** Keys that a program's author would write. Other keys may be the sender's data, as those of a map are. */
+const PLAIN_KEY = /^(?:[A-Za-z_$][A-Za-z0-9_$]{0,39}|[0-9]{1,40})$/;
+
+/**
+ * Returns a path in a value, such as `lines.3.price`. Keys that could be data are shown as `[…]`. Empty for the
+ * whole value.
+ */
+export function shownPath(
+  parts: readonly unknown[],
+  keyOf: (part: unknown) => unknown = (part) => part,
+): string {
+  // No more parts than the longest path could show.
+  const path = parts
+    .slice(0, MAX_PATH_LENGTH)
+    .map((part) => {
+      const key = keyOf(part);
+      const text = typeof key === "string" || typeof key === "number" ? String(key) : "";
+      return PLAIN_KEY.test(text) ? text : "[…]";
+    })
+    .join(".");
+  return path.length > MAX_PATH_LENGTH ? `${path.slice(0, MAX_PATH_LENGTH - 1)}…` : path;
+}

@@ -25,6 +25,7 @@ import type { BatchJob, Job } from "./job.ts";
 import type { HandlerOptions } from "./options.ts";
 import type { Exact, HandlerReturn, Returning, SomeResult } from "./result_type.ts";
 import type { Run } from "./run.ts";
+import type { StepResult } from "./step_result.ts";
 import { type RunsWorkflows, resolveWorkflow, type Workflow, type WorkflowOptions } from "./workflow.ts";
 
 /**
@@ -65,6 +66,8 @@ export interface QueueDefinition<Body = unknown, Input = Body, Result = unknown>
   readonly codec: Codec;
   readonly schema: StandardSchema<Input, Body> | undefined;
   readonly dedupeWindowMs: number;
+  /** @internal See {@linkcode QueueRef.needsKey}. The handler that was given last counts. */
+  readonly needsKey?: (() => boolean) | undefined;
   /**
    * Returns the same queue with the type of its handler's result. The compiler checks the handler against it.
    *
@@ -95,11 +98,14 @@ export interface QueueDefinition<Body = unknown, Input = Body, Result = unknown>
     fn: (run: Run<Body, Input>) => Returned | PromiseLike<Returned>,
     options?: WorkflowOptions,
   ): HandledQueue<Input, Exact<unknown extends Result ? Returned : Result>>;
-  /** Gives the queue a handler that runs several jobs at a time in each slot. */
+  /**
+   * Gives the queue a handler that runs several jobs at a time in each slot. A job's result is `null`, unless
+   * the handler calls `job.ack(result)`.
+   */
   handleBatch(
     handler: BatchHandler<Body, BatchJob<Body, Result>>,
     options?: HandlerOptionsInput & BatchOptions,
-  ): HandledQueue<Input, Result>;
+  ): HandledQueue<Input, Result | null>;
 }
 
 export interface BatchOptions {
@@ -174,8 +180,26 @@ const BATCH = v.object(
   "an object",
 );
 
+/** A body as JSON leaves it: a `Date` becomes a string. A type that JSON does not change keeps its name. */
+export type JsonBody<Body> = [StepResult<Body>] extends [Body] ? Body : StepResult<Body>;
+
 /**
- * Defines a queue.
+ * Defines a queue without a schema. Its handler gets each body as JSON leaves it, so a `Date` is a string.
+ *
+ * @example
+ * ```ts
+ * const emails = queue<{ to: string }>("emails");
+ * ```
+ *
+ * @param name 1 to 100 of `A-Z a-z 0-9 _ - . :`, with no `.` or `:` first.
+ * @throws {InvalidOptionError} when the name or an option cannot be used.
+ */
+export function queue<Body = unknown>(
+  name: string,
+  options?: QueueOptions<Body> & { readonly body?: never },
+): QueueDefinition<JsonBody<Body>, Body>;
+/**
+ * Defines a queue. Its handler gets the output of the schema.
  *
  * @example
  * ```ts
@@ -188,6 +212,10 @@ const BATCH = v.object(
  */
 export function queue<Body = unknown, Input = Body>(
   name: string,
+  options?: QueueOptions<Body, Input>,
+): QueueDefinition<Body, Input>;
+export function queue<Body, Input>(
+  name: string,
   options: QueueOptions<Body, Input> = {},
 ): QueueDefinition<Body, Input> {
   validateValue("name", NAME, name, "for a queue");
@@ -198,14 +226,18 @@ export function queue<Body = unknown, Input = Body>(
     purpose,
   );
   const ref: QueueRef<Input> = { name, codec, schema: options.body, dedupeWindowMs };
+  let lastNeedsKey = false;
   const handled = <Result>(
     callback: QueueHandler["callback"],
     options: HandlerOptionsInput,
     workflow?: Workflow,
   ) => {
     noteHandler(definition, workflow !== undefined);
+    const needsKey = needsKeys(options);
+    const own: QueueRef<Input> = { ...ref, needsKey: () => needsKey };
+    lastNeedsKey = needsKey;
     return queueHandler({
-      ...ref,
+      ...own,
       ...(workflow && { workflow }),
       queue: definition as QueueDefinition,
       callback,
@@ -215,6 +247,7 @@ export function queue<Body = unknown, Input = Body>(
   const definition: QueueDefinition<Body, Input> = {
     ...ref,
     schema: options.body,
+    needsKey: () => lastNeedsKey,
     returns: <Declared>() => definition as QueueDefinition<Body, Input, Declared>,
     handle(handler, handlerOptions = {}) {
       validateValue("handler", callable(), handler, purpose);
@@ -235,6 +268,11 @@ export function queue<Body = unknown, Input = Body>(
     },
   };
   return Object.freeze(definition);
+}
+
+/** The options are not checked yet. `resolveWorker` does that. */
+function needsKeys(options: HandlerOptionsInput | undefined): boolean {
+  return !options?.keyOptional && Object.values(options?.limits?.perKey ?? {}).some(Boolean);
 }
 
 /**

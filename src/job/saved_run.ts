@@ -71,6 +71,8 @@ export interface CallEntry {
   /** The queue of a child. */
   readonly queue?: string | undefined;
   readonly hasUndo?: true | undefined;
+  /** True if the call's job had a refusal when the call was first made. See `OutboxJob.refusal`. */
+  readonly isRefused?: true | undefined;
   /** The step that an undo takes back. */
   readonly of?: number | undefined;
   /** The number of restarts before the call. It is a part of the idempotency key. */

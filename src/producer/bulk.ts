@@ -15,7 +15,7 @@ import { isRun, readSaved } from "../job/saved.ts";
 import { shownId, storedId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
 import { Cancellation } from "../workflow/cancellation.ts";
-import { actOnRuns } from "../workflow/list/bulk_actions.ts";
+import { actOnRuns, isSpared, SPARED } from "../workflow/list/bulk_actions.ts";
 import type { PageRequest } from "../workflow/list/list.ts";
 import { changeJobs, HAS_CANCEL, SHARES_ID } from "./bulk_changes.ts";
 import { firstJobs, identityOf } from "./job_pages.ts";
@@ -109,7 +109,7 @@ async function searchPage(search: Search, page: BulkPageRequest): Promise<BulkPa
   if (page.cursor?.includes("~")) throw foreignCursor();
   if (digit === undefined) {
     const ofRuns = await actOnRuns(targets, action, filter, page, cancellation);
-    cancellation.isUnsure = ofRuns.changed + ofRuns.refused.length > 0;
+    cancellation.isUnsure = ofRuns.changed > 0 || ofRuns.refused.some(({ reason }) => reason !== SPARED);
     return { ...cursorAt(0), ...ofRuns, ...(cancellation.isRepeat && { refused: [] }) };
   }
 
@@ -124,7 +124,7 @@ async function searchPage(search: Search, page: BulkPageRequest): Promise<BulkPa
   // Before any backlog, which the jobs of groups may join meanwhile.
   if (action === "cancel" && index + step === 0 && state === "delayed")
     for (const one of searched) ofGroups += await cancelWhenDone(one, searched, filter);
-  const found = await findFirst(search, target, state, limit, Number(noted) || Infinity);
+  const { found, spared } = await findFirst(search, target, state, limit, Number(noted) || Infinity);
   const hasMore = found.length === limit;
   // A job that fails again meanwhile is not redriven twice.
   const diedBy = Number(noted) || (hasMore && state === "dead" ? await lastDeath(target, found) : 0);
@@ -142,7 +142,15 @@ async function searchPage(search: Search, page: BulkPageRequest): Promise<BulkPa
     ? cursorAt(index, step, `${diedBy}-${staying.length}-${markOf(staying)}`)
     : nextSearch;
   const lasting = refused.filter(({ reason }) => !cancellation.isRepeat || reason === SHARES_ID);
-  return { changed: changed + ofGroups, refused: lasting, ...cursor };
+  // Each page meets the spared jobs again, and a stop searches some states twice.
+  const isLastLook =
+    !hasMore && states.lastIndexOf(state) === step && (cancellation.isRepeat || !search.heldSince);
+  const left = (isLastLook ? spared : []).map(({ id }) => ({
+    queue: target.queue.name,
+    id: shownId(id),
+    reason: SPARED,
+  }));
+  return { changed: changed + ofGroups, refused: [...lasting, ...left], ...cursor };
 }
 
 function foreignCursor(): InvalidOptionError {
@@ -153,11 +161,13 @@ function foreignCursor(): InvalidOptionError {
 async function cancelWhenDone(
   { broker, queue }: ControlTarget,
   targets: readonly ControlTarget[],
-  { key = "", since = 0, until = Infinity }: RunFilter,
+  filter: RunFilter,
 ): Promise<number> {
+  const { key = "", since = 0, until = Infinity } = filter;
   let changed = 0;
   const groups = supports(broker, "groups") ? await allGroups(queue) : [];
   for (const { id, whenDone, createdAt } of groups) {
+    if (isSpared("cancel", filter, whenDone.job)) continue;
     const isMeant = whenDone.job.key === storedId(key) && createdAt >= since && createdAt < until;
     if (isMeant && targets.some((one) => one.queue.name === whenDone.queue) && (await cancelGroup(queue, id)))
       changed += 1;
@@ -165,24 +175,33 @@ async function cancelWhenDone(
   return changed;
 }
 
-/** Returns the first jobs of a backlog that the search has to change. */
+/**
+ * Returns the first jobs of a backlog that the search has to change. Also returns those that it has spared on
+ * the way, unless they are newer than its stop.
+ */
 async function findFirst(
   search: Search,
   target: ControlTarget,
   state: JobState,
   limit: number,
   diedBy: number,
-): Promise<PeekedJob[]> {
-  const { key, since = 0, until = Infinity } = search.filter;
-  const isWanted = (job: PeekedJob): boolean =>
+): Promise<{ readonly found: PeekedJob[]; readonly spared: PeekedJob[] }> {
+  const { action, filter, cancellation, heldSince = Infinity } = search;
+  const spared = new Map<string, PeekedJob>();
+  const { key, since = 0, until = Infinity } = filter;
+  const matches = (job: PeekedJob): boolean =>
     !isListed(target, job) &&
     job.enqueuedAt >= since &&
     job.enqueuedAt < until &&
     (job.diedAt ?? 0) <= diedBy;
-  const jobs = await firstJobs(target, state, { key, limit, withBodies: false }, isWanted);
-  const { cancellation, heldSince = Infinity } = search;
-  cancellation.isUnsure ||= jobs.some(({ enqueuedAt }) => enqueuedAt >= heldSince);
-  return jobs;
+  const isWanted = (job: PeekedJob): boolean => {
+    if (!isSpared(action, filter, job)) return matches(job);
+    if (matches(job) && job.enqueuedAt < heldSince) spared.set(job.id, job);
+    return false;
+  };
+  const found = await firstJobs(target, state, { key, limit, withBodies: false }, isWanted);
+  cancellation.isUnsure ||= found.some(({ enqueuedAt }) => enqueuedAt >= heldSince);
+  return { found, spared: [...spared.values()] };
 }
 
 /**

@@ -7,7 +7,7 @@
 import * as v from "valibot";
 import type { NewJob } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
-import { LISTED_HEADER, withoutMark } from "../define/checked.ts";
+import { LISTED_HEADER, UNDO_HEADER, withoutMark } from "../define/checked.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import type { MissedRuns, Pattern } from "../define/schedule.ts";
 import { assertQueue, checkAndEncode, type EnqueueTarget, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
@@ -188,8 +188,8 @@ export async function toTemplate(target: EnqueueTarget, schedule: Schedule): Pro
     ignoreRejection((target.log ?? target.platform.log)?.("warn", AMBIGUOUS, { schedule: name, cron }));
   const [example] = (await checkAndEncode(target, queue, [{ ...job, body }])) as [NewJob];
   const { priority, key } = example;
-  // A worker lists each run at its own time.
-  const { [LISTED_HEADER]: _, ...headers } = example.headers;
+  // A worker lists each run at its own time. An occurrence is no undo's job, whoever has set its schedule.
+  const { [LISTED_HEADER]: _, [UNDO_HEADER]: __, ...headers } = example.headers;
   const skipsOverlap = overlap === "skip" || undefined;
   const fixed = {
     name: storedId(name),

@@ -13,6 +13,7 @@ import type { Platform } from "../platform.ts";
 import { type Schedule, toTemplate } from "./declare.ts";
 import type { ScheduleDetails } from "./details.ts";
 import { scheduleEditor, setSchedule } from "./editor.ts";
+import { assertStored } from "./refusals.ts";
 import { replace } from "./replace.ts";
 import { ScheduleStore } from "./store.ts";
 
@@ -44,8 +45,10 @@ export class ScheduleManager {
    */
   async set(schedule: Schedule): Promise<void> {
     const queue = await this.#open(schedule.queue);
-    const template = await toTemplate(this.#deps, schedule);
+    let refusal: Error | undefined;
+    const template = await toTemplate({ ...this.#deps, onRefusal: (error) => (refusal ??= error) }, schedule);
     const { platform } = this.#deps;
+    if (refusal) await assertStored(queue, platform, [{ template, refusal }], false);
     if (!offers(queue, "records"))
       return await setScheduleJob(queue, platform, toStoredJob(template, platform.wallNow()));
     await setSchedule(new ScheduleStore(queue, platform), template, (old) =>

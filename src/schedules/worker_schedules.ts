@@ -23,6 +23,7 @@ import { recordName } from "./entry.ts";
 import { Keeper, RETRY_SCHEDULE_LATER } from "./keeper.ts";
 import { ScheduleManager } from "./manager.ts";
 import { COMBINE, type ManagingSchedules } from "./managing.ts";
+import { assertStored, type RefusedSchedule } from "./refusals.ts";
 
 /** The longest time from an app's `new Date()` to its `createJobs`, in milliseconds. */
 const MAX_LOADING_MS = 10_000;
@@ -98,8 +99,8 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
     byQueue.set(queue.name, own.set(name, schedule));
   }
   // Encoded once for all drains of a process. The checks depend on the broker.
-  const encoded = new Map<string, Declared>();
-  const declaredOf = async (queue: string, context: ScheduleContext): Promise<Declared> => {
+  const encoded = new Map<string, Encoded>();
+  const declaredOf = async (queue: string, context: ScheduleContext): Promise<Encoded> => {
     const key = `${context.broker.name} ${queue}`;
     const declared = encoded.get(key) ?? (await encode([...(byQueue.get(queue)?.values() ?? [])], context));
     encoded.set(key, declared);
@@ -122,13 +123,16 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
     withoutDeclared: () => schedules(),
     async start(queue, opened, context, requestTimeoutMs) {
       const declared = await declaredOf(queue.name, context);
+      await assertStored(opened, context.platform, declared.refused, true);
       if (opened === undefined || !offers(opened, "records"))
         return await startAsJobs([...declared.templates.values()], queue, opened, context, requestTimeoutMs);
       await new Keeper(opened, declared, context, requestTimeoutMs, true).declare();
       return () => RETRY_SCHEDULE_LATER;
     },
     async keep(queue: RecordQueue, context, requestTimeoutMs) {
-      const keeper = new Keeper(queue, await declaredOf(queue.name, context), context, requestTimeoutMs);
+      const declared = await declaredOf(queue.name, context);
+      await assertStored(queue, context.platform, declared.refused, true);
+      const keeper = new Keeper(queue, declared, context, requestTimeoutMs);
       // A drain learns from its first claim whether it has anything to store.
       if (context.budget === undefined) await keeper.declare();
       return keeper;
@@ -141,10 +145,20 @@ function startsAt({ start = -Infinity }: Schedule, loadedAt: number): boolean {
   return start <= loadedAt && start > loadedAt - MAX_LOADING_MS;
 }
 
-async function encode(own: readonly Schedule[], context: ScheduleContext): Promise<Declared> {
-  const templates = await Promise.all(own.map((schedule) => toTemplate(context, schedule)));
+interface Encoded extends Declared {
+  readonly refused: readonly RefusedSchedule[];
+}
+
+async function encode(own: readonly Schedule[], context: ScheduleContext): Promise<Encoded> {
+  const refusals: Error[] = [];
+  const templates = await Promise.all(
+    own.map((schedule, at) =>
+      toTemplate({ ...context, onRefusal: (error) => (refusals[at] ??= error) }, schedule),
+    ),
+  );
   const versions = templates.map(({ version }) => version);
   return {
+    refused: templates.flatMap((template, at) => (refusals[at] ? { template, refusal: refusals[at] } : [])),
     digest: hashOf(versions.sort().join()),
     templates: new Map(templates.map((one) => [recordName({ name: one.name, isDeclared: true }), one])),
   };

@@ -12,6 +12,7 @@ import {
   type Verdict,
 } from "../broker.ts";
 import type { PauseKeyOptions } from "../define/job.ts";
+import { isUndoJob } from "../job/enqueue/undo_jobs.ts";
 import { type KnownPauses, pauseKey } from "../job/paused_keys/changes.ts";
 import { parentHoldsOf, tagHoldsOf } from "../job/paused_keys/holds.ts";
 import { type Blocker, endOfHolds, markOf, PAUSES, readPauses, stampOf } from "../job/paused_keys/store.ts";
@@ -80,10 +81,11 @@ export class KeyGate {
         // A cancelled job only ends, and its undos must not wait.
         return end <= wallNow || hasCancel(signals) || readSaved(saved).isCancelling ? 0 : end;
       };
-      const until = Math.max(ends.get(key) ?? 0, heldUntil([`key ${key}`]));
+      const isSpared = isUndoJob(delivery);
+      const until = Math.max(ends.get(key) ?? 0, isSpared ? 0 : heldUntil([`key ${key}`]));
       if (heldUntil(parentHoldsOf(delivery)) > 0) return this.#withOwnCancel(delivery);
       if (until <= wallNow)
-        return heldUntil(tagHoldsOf(delivery)) > 0 ? this.#untilSignal(delivery) : undefined;
+        return !isSpared && heldUntil(tagHoldsOf(delivery)) > 0 ? this.#untilSignal(delivery) : undefined;
       if (blocked.has(key)) return BACK_IN_LINE;
       blocked.add(key);
       return blocking(

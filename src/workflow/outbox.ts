@@ -25,6 +25,11 @@ const REPEAT_MS = 600_000;
 export interface OutboxJob {
   readonly queue: QueueRef;
   readonly job: NewJob;
+  /**
+   * Set if the job lacks its key, or JSON empties its body. That fails only a call that `isRefused`, so a
+   * deploy changes no call that the journal has.
+   */
+  readonly refusal?: Error | undefined;
 }
 
 export class RunOutbox {
@@ -46,8 +51,13 @@ export class RunOutbox {
   }
 
   /** Rejects if the job cannot be enqueued. */
-  async check({ kind }: Call, { queue, job }: OutboxJob): Promise<void> {
+  async check({ kind, isRefused, label }: Call, { queue, job, refusal }: OutboxJob): Promise<void> {
     const { queue: own, options } = this.#context;
+    if (isRefused && refusal) {
+      // The function may not await the call.
+      this.#context.failed(refusal, { kind: "step", id: this.#delivery.id, step: label, isFinal: true });
+      throw refusal;
+    }
     if (jobSize(job) > MAX_SIZE)
       throw new TooLargeError(
         `The job's body has over ${MAX_SIZE} characters. Enqueue a reference to the data`,

@@ -63,7 +63,7 @@ interface CallWork {
   readonly undo?: RunStepOptions["undo"];
 }
 
-type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo">;
+type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo" | "isRefused">;
 
 interface MadeCall extends CallWork {
   /** Unset once the call is released. */
@@ -162,6 +162,11 @@ export class Replay implements FunctionState {
 
   get #next(): ScriptLine | undefined {
     return this.#journal.script[this.#position];
+  }
+
+  /** True if the journal has further lines, so that the function's next call cannot be a new one. */
+  get isInJournal(): boolean {
+    return this.#next !== undefined;
   }
 
   workOf(call: Call): CallWork {

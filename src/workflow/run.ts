@@ -3,14 +3,14 @@
  *
  * @module
  */
-import { isJobId } from "../broker.ts";
-import { encodeBody } from "../define/body.ts";
+import { isJobId, type NewJob } from "../broker.ts";
 import type { AppContext } from "../define/context.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
+import { lossesOf } from "../define/json_losses.ts";
 import type { Run, RunInvokeOptions, RunStepOptions, Step } from "../define/run.ts";
 import type { WaitOptions } from "../define/wait_options.ts";
 import { resolveStep, type Workflow } from "../define/workflow.ts";
-import { InvalidOptionError } from "../errors.ts";
+import { InvalidBodyError, InvalidOptionError } from "../errors.ts";
 import { type EnqueueTarget, toNewJobs, withBody } from "../job/enqueue/new_jobs.ts";
 import type { Log, LogLevel } from "../log.ts";
 import { storedId } from "../names.ts";
@@ -77,9 +77,14 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
     return timeoutOf(options.timeout, purpose);
   };
   const planJob = (queue: QueueRef, body: unknown, options: EnqueueOptions): OutboxJob => {
-    const given = [withBody(queue, body, options)];
-    const [job] = toNewJobs(host.target(), queue, given, (value) => encodeBody(queue.codec, value, refuse));
-    return { queue, job } as OutboxJob;
+    const target = host.target();
+    try {
+      return outboxJob(target, target.declared?.(queue) ?? queue, body, options);
+    } catch (error) {
+      // The call may be older than the app's definition of its queue.
+      if (replay.isInJournal) return outboxJob(target, queue, body, options);
+      throw error;
+    }
   };
 
   const methods = {
@@ -140,13 +145,20 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
         throw invalid("undo", undo, purpose, "expected a function");
       const job = planJob(queue, body, options);
       return replay.call(
-        { kind: "child", name, queue: queue.name, until: timeoutOf(timeout, purpose), hasUndo: undo && true },
+        {
+          kind: "child",
+          name,
+          queue: queue.name,
+          until: timeoutOf(timeout, purpose),
+          hasUndo: undo && true,
+          isRefused: job.refusal && true,
+        },
         { job, undo, inContext: undo && captureContext() },
       );
     },
     enqueue(queue: QueueRef, body: unknown, options: EnqueueOptions = {}): Promise<unknown> {
       const job = planJob(queue, body, options);
-      return replay.call({ kind: "enqueue", name: queue.name }, { job });
+      return replay.call({ kind: "enqueue", name: queue.name, isRefused: job.refusal && true }, { job });
     },
     race(given: readonly Promise<unknown>[] | Record<string, Promise<unknown>>): Promise<unknown> {
       if (!replay.allows("run.race")) return new Promise(() => {});
@@ -174,7 +186,12 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
       return replay.changed(name);
     },
     continue(body: unknown): Promise<never> {
-      if (replay.allows("run.continue")) replay.end({ next: planJob(host.queue, body, {}) });
+      if (replay.allows("run.continue")) {
+        // Only the body is new. The run keeps its key.
+        const next = outboxJob(host.target(), { ...host.queue, needsKey: undefined }, body, {});
+        if (next.refusal) throw next.refusal;
+        replay.end({ next });
+      }
       return new Promise(() => {});
     },
   };
@@ -190,14 +207,24 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
   };
 }
 
+function outboxJob(
+  target: EnqueueTarget,
+  queue: QueueRef,
+  body: unknown,
+  options: EnqueueOptions,
+): OutboxJob {
+  const refusals: Error[] = [];
+  const onRefusal = (error: Error): void => void refusals.push(error);
+  const [job] = toNewJobs({ ...target, onRefusal }, queue, [withBody(queue, body, options)]) as [NewJob];
+  const ofBody = refusals.find((error) => error instanceof InvalidBodyError);
+  // No journal has a call with a Map or bytes. A stored run may have caught that error, so it must come again.
+  if (ofBody && Object.values(lossesOf(body, job.body as string)).length > 0) throw ofBody;
+  return { queue, job, refusal: refusals[0] };
+}
+
 /** Checks a call's name, and returns how errors refer to the call. */
 function purposeOf(method: string, name: unknown): string {
   if (typeof name === "string" && name.length > 0 && name.length <= 200)
     return `for run.${method}("${name}")`;
   throw invalid("name", name, `for run.${method}`, "expected a text of 1 to 200 characters");
-}
-
-/** A producer only warns of a body that JSON empties. */
-function refuse(loss: string): never {
-  throw new TypeError(loss);
 }

@@ -91,7 +91,10 @@ export async function planFollowUps(
   group: GroupOptions,
 ): Promise<{ readonly followUps: readonly FollowUp[]; readonly ids: readonly string[] }> {
   const isEmpty = jobs?.length === 0;
-  const planned = await planEnqueue(target, queue, jobs, group);
+  const { declared = (same) => same } = target;
+  const { whenDone } = group;
+  const last = whenDone && { whenDone: { ...whenDone, queue: declared(whenDone.queue) } };
+  const planned = await planEnqueue(target, declared(queue), jobs, { ...group, ...last });
   const { name, dedupeWindowMs } = planned.queue;
   return {
     followUps: planned.jobs.map((job) => ({ queue: name, job, dedupeWindowMs })),

@@ -21,14 +21,18 @@ import {
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../../define/body.ts";
 import {
   CHECKED_HEADER,
+  CUSTOMER_HEADER,
   DEADLINE_HEADER,
   DUE_HEADER,
   LISTED_HEADER,
   NO_UNIQUE_RUNS,
   RUN_HEADER,
   TAGS_HEADER,
+  TAKEN_HEADER,
+  UNDO_HEADER,
   UNIQUE_HEADER,
 } from "../../define/checked.ts";
+import type { Declared } from "../../define/declared.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../../define/enqueue_options.ts";
 import { hasPlainHandler, isWorkflow } from "../../define/handler_kinds.ts";
 import { InvalidBodyError, InvalidOptionError, notSupported, TooLargeError } from "../../errors.ts";
@@ -36,17 +40,28 @@ import type { LogSink } from "../../log.ts";
 import { jobSize } from "../../loop/held_work.ts";
 import { storedId } from "../../names.ts";
 import type { Platform } from "../../platform.ts";
-import { ignoreRejection, isPromise } from "../../util/async.ts";
+import { isPromise } from "../../util/async.ts";
 import { type DurationNames, inMilliseconds } from "../../util/duration.ts";
 import { asGiven, invalid, isRecord, oneOf, options, validate, whole } from "../../util/validate.ts";
+import { type Creator, customerMark } from "../customers.ts";
 import { listedJob } from "../list/entries.ts";
 import { APP_HEADERS, type JobHeaders, storedHeaders } from "./headers.ts";
+import { isInUndo, isUndoJob } from "./undo_jobs.ts";
 
 const HEADER_NAME_HELP = "a name of letters, digits, _ and -, which does not begin with eddy-";
 const HEADER_VALUE_HELP = "printable ASCII text of at most 4,000 characters";
 /** Headers within these limits fit into one AMQP frame. */
 const MAX_HEADERS = 1_000;
 const MAX_HEADERS_LENGTH = 64_000;
+const OWN_HEADERS = [
+  TAGS_HEADER,
+  LISTED_HEADER,
+  DEADLINE_HEADER,
+  DUE_HEADER,
+  TAKEN_HEADER,
+  CUSTOMER_HEADER,
+  UNDO_HEADER,
+];
 const HEADERS = v.pipe(
   v.custom<Record<string, string>>(isRecord, "an object of names and texts"),
   v.check(
@@ -60,10 +75,7 @@ const HEADERS = v.pipe(
         (name) => /^(?!eddy-)[\w-]+$/i.test(name) && isHeaderName(name.toLowerCase()),
         HEADER_NAME_HELP,
       ),
-      v.check(
-        (name) => ![TAGS_HEADER, LISTED_HEADER, DEADLINE_HEADER, DUE_HEADER].includes(name.toLowerCase()),
-        "a name that Eddy does not use itself",
-      ),
+      v.check((name) => !OWN_HEADERS.includes(name.toLowerCase()), "a name that Eddy does not use itself"),
     ),
     v.pipe(v.string(HEADER_VALUE_HELP), v.check(isHeaderValue, HEADER_VALUE_HELP)),
   ),
@@ -146,45 +158,37 @@ export interface EnqueueTarget {
   readonly inherited?: JobHeaders | undefined;
   /** @internal Called with the queue of the new jobs. */
   readonly warnIfUndeclared?: ((queue: TargetQueue) => void) | undefined;
+  /** @internal The job whose handler enqueues. */
+  readonly creator?: Creator | undefined;
+  /** @internal Resolves the bare names that a handler enqueues to. */
+  readonly declared?: Declared | undefined;
+  /**
+   * @internal Gets the error for a job that lacks its key, or whose body JSON empties. The job is then made
+   * anyway, because it may be stored already. By default the error is thrown.
+   */
+  readonly onRefusal?: ((error: Error) => void) | undefined;
 }
 
 type TargetBroker = EnqueueTarget["broker"];
-type TargetQueue = Pick<QueueRef, "name" | "schema">;
+type TargetQueue = Pick<QueueRef, "name" | "schema" | "codec" | "needsKey">;
 type StoredHeaders = NewJob["headers"];
-
-/** The queues whose bodies have had a warning. */
-const warned = new WeakSet<object>();
 
 /** A body that was encoded at its call, because the producer gets it only later. */
 export class EncodedBody {
   readonly raw: RawBody;
-  warning: string | undefined;
 
   /** @throws {TypeError} when the codec cannot hold the value. */
   constructor({ codec }: QueueRef, value: unknown) {
-    const raw = encodeBody(codec, value, (text) => (this.warning = text));
+    const raw = encodeBody(codec, value);
     this.raw = typeof raw === "string" ? raw : new Uint8Array(raw);
   }
-}
-
-/** Returns the function that encodes bodies for a queue. */
-export function encoderFor(target: EnqueueTarget, queue: QueueRef): (body: unknown) => RawBody {
-  const warn = (text: string): void => {
-    if (!warned.has(queue))
-      ignoreRejection((target.log ?? target.platform.log)?.("warn", text, { queue: queue.name }));
-    warned.add(queue);
-  };
-  return (body) => {
-    if (!(body instanceof EncodedBody)) return encodeBody(queue.codec, body, warn);
-    if (body.warning !== undefined) warn(body.warning);
-    return body.raw;
-  };
 }
 
 /**
  * Checks the jobs' options, encodes their bodies, and returns them as the broker takes them.
  *
- * @throws {InvalidOptionError} when an option cannot be used.
+ * @param encode replaces the queue's codec.
+ * @throws {InvalidOptionError} when an option cannot be used, or a job lacks its key.
  * @throws {InvalidBodyError} when the queue's codec cannot hold a body.
  * @throws {NotSupportedError} when the broker cannot do what an option asks for.
  */
@@ -192,9 +196,9 @@ export function toNewJobs(
   target: EnqueueTarget,
   queue: TargetQueue,
   jobs: readonly unknown[],
-  encode: (body: unknown, purpose: string) => RawBody,
+  encode?: (body: unknown, purpose: string) => RawBody,
 ): NewJob[] {
-  const { broker, platform, inherited } = target;
+  const { broker, platform, inherited, creator, onRefusal = thrown } = target;
   assertQueue(queue);
   target.warnIfUndeclared?.(queue);
   const { name } = queue;
@@ -202,6 +206,7 @@ export function toNewJobs(
     throw notSupported(broker, `"." or ":" in the name of queue ${name}`, "Rename the queue");
   const hasWorkflow = isWorkflow(queue);
   if (!Array.isArray(jobs)) throw invalid("jobs", jobs, `for queue ${name}`, "expected a list of { body }");
+  const isForUndo = isInUndo() || (creator !== undefined && isUndoJob(creator));
   // Read once, so that jobs with the same date keep their order.
   let now = 0;
   return jobs.map((job, index) => {
@@ -223,16 +228,33 @@ export function toNewJobs(
       headers[DEADLINE_HEADER] = String(Math.floor(platform.wallNow()) + maxDelayMs);
     }
     assertOrdering(broker, valid, purpose);
+    if (valid.key === undefined && queue.needsKey?.()) onRefusal(missingKey(purpose));
+    Object.assign(headers, customerMark(queue, valid.key, creator));
+    if (isForUndo) headers[UNDO_HEADER] = "1";
     let raw: RawBody;
+    let loss: TypeError | undefined;
     try {
-      raw = encode(valid.body, purpose);
+      if (encode !== undefined) raw = encode(valid.body, purpose);
+      else if (valid.body instanceof EncodedBody) raw = valid.body.raw;
+      else raw = encodeBody(queue.codec, valid.body, (error) => (loss = error));
     } catch (error) {
       throw error instanceof InvalidOptionError ? error : invalidBody(name, index, malformed(error));
     }
+    if (loss !== undefined) onRefusal(invalidBody(name, index, malformed(loss)));
     const marked = withMarks(storedHeaders(headers, purpose), queue, valid, isRun);
     const made = newJob(platform, valid, raw, marked, purpose);
     return isRun && supports(broker, "commit") ? listedJob(name, made, tags, platform.wallNow()) : made;
   });
+}
+
+function thrown(error: Error): never {
+  throw error;
+}
+
+function missingKey(purpose: string): InvalidOptionError {
+  return new InvalidOptionError(
+    `Missing key ${purpose}: the queue has limits.perKey, which would neither limit nor order the job. Pass a key, or give the handler keyOptional: true`,
+  );
 }
 
 function assertDelay(job: ValidJob, given: object, dueAt: number | undefined, purpose: string): void {
@@ -320,7 +342,7 @@ export async function checkAndEncode(
   jobs: readonly unknown[],
 ): Promise<NewJob[]> {
   // Comes before the first await, so that later changes to the caller's objects have no effect.
-  const newJobs = toNewJobs(target, queue, jobs, encoderFor(target, queue));
+  const newJobs = toNewJobs(target, queue, jobs);
   if (queue.schema !== undefined) await assertAllFit(queue, newJobs);
   return newJobs;
 }
@@ -337,7 +359,7 @@ export function checkAndEncodeSync<Input>(
   options: EnqueueOptions,
 ): NewJob {
   const jobs = [withBody(queue, body, options)];
-  const [job] = toNewJobs(target, queue, jobs, encoderFor(target, queue)) as [NewJob];
+  const [job] = toNewJobs(target, queue, jobs) as [NewJob];
   if (queue.schema === undefined) return job;
   const read = readBody(queue, job.body);
   if (isPromise(read)) {

@@ -5,8 +5,15 @@
  */
 
 import type { PeekedJob } from "../../broker.ts";
-import { InvalidOptionError, RunRefusedError, TooLargeError, UnknownJobError } from "../../errors.ts";
+import {
+  IdTakenError,
+  InvalidOptionError,
+  RunRefusedError,
+  TooLargeError,
+  UnknownJobError,
+} from "../../errors.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
+import { isUndoJob } from "../../job/enqueue/undo_jobs.ts";
 import {
   ACTS_ON,
   type BulkAction,
@@ -27,6 +34,17 @@ import { deleteDeadLetters, REQUESTS_PER_RUN } from "./removal.ts";
 const CLOCK_SLACK_MS = 60_000;
 /** The number of runs that are changed at the same time. */
 const AT_ONCE = 8;
+
+export const SPARED = "it follows from an undo. To stop it, cancel it by its id";
+
+/** True if the action leaves this job alone, because a cancel must not take the refunds that it causes. */
+export function isSpared(
+  action: BulkAction,
+  { key, tag }: RunFilter,
+  job: Pick<PeekedJob, "headers">,
+): boolean {
+  return action === "cancel" && (key ?? tag) !== undefined && isUndoJob(job);
+}
 
 /** @throws {InvalidOptionError} if the filter is empty, or a restart could not be repeated safely. */
 export async function actOnRuns(
@@ -85,6 +103,7 @@ async function act(
   const assertMeant = (job: PeekedJob): void => {
     if (place !== (placeOf(given.queue.name, job) ?? place))
       throw refusal("it was restarted, or another run has its id. Open it to see which");
+    if (isSpared(action, filter, job)) throw refusal(SPARED);
     const { listing, run } = readSaved(job.saved);
     const isRunning = job.state === "held" && run !== undefined && mayLag(entry.state);
     const newer =
@@ -115,6 +134,7 @@ async function act(
 
 /** Returns why a run was refused. Rethrows any other error, such as a failure of the broker. */
 async function reasonOf(error: unknown, { target, entry }: FoundRuns): Promise<string> {
+  if (error instanceof IdTakenError) return "a job of another key has its id";
   if (error instanceof RunRefusedError || error instanceof TooLargeError)
     return error.message.slice(error.message.indexOf(`${entry.id}: `) + entry.id.length + 2);
   if (!(error instanceof UnknownJobError)) throw error;

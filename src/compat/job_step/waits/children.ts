@@ -7,7 +7,7 @@
 import { type Delivery, type NewJob, PARENT_HEADER } from "../../../broker.ts";
 import type { EnqueueOptions, QueueRef } from "../../../define/enqueue_options.ts";
 import type { JobHeaders } from "../../../job/enqueue/headers.ts";
-import { assertAllFit, encoderFor, mustSupport, toNewJobs, withBody } from "../../../job/enqueue/new_jobs.ts";
+import { assertAllFit, mustSupport, toNewJobs, withBody } from "../../../job/enqueue/new_jobs.ts";
 import { withHeader } from "../../../job/groups/headers.ts";
 import { withEntry } from "../../../job/list/entries.ts";
 import type { JobContext } from "../../../job/running/job_context.ts";
@@ -65,7 +65,14 @@ export class Children {
       );
     const given = [withBody(queue, body, options)];
     const inherited = this.#deps.headersForNewJob();
-    const [job] = toNewJobs({ ...context, inherited }, queue, given, encoderFor(context, queue)) as [NewJob];
+    const refusals: Error[] = [];
+    const target = {
+      ...context,
+      inherited,
+      creator: delivery,
+      onRefusal: (error: Error) => refusals.push(error),
+    };
+    const [job] = toNewJobs(target, queue, given) as [NewJob];
     if (queue.name !== context.queue.name)
       mustSupport(context.broker, "otherQueues", `queue ${queue.name}`, purpose);
     else if (
@@ -81,6 +88,7 @@ export class Children {
       );
     const start = `${name}\n${queue.name}\n`;
     const input = typeof job.body === "string" ? hashOf(start + job.body) : hashOf(start, job.body);
+    if (refusals[0] && !this.#known.has(input)) throw refusals[0];
     const child = withHeader(job, PARENT_HEADER, `${context.queue.name}|${delivery.id}`);
     return { queue, input, job: withEntry(queue.name, child) };
   }
