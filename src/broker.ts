@@ -831,8 +831,9 @@ interface MovingMethods {
   moveOut?(limit: number, arrivedId?: string): Promise<MovedBatch | undefined>;
 
   /**
-   * Adds the jobs of a batch, with their attempts, times and errors. Leaves out those whose id is taken. If
-   * the batch arrives again within 30 days, this adds nothing. Returns how many jobs were added, also then.
+   * Adds the jobs of a batch, with their attempts, times and errors. Leaves out those whose id is taken,
+   * unless another key holds it. Such a job is added as a {@linkcode FollowUp} would be. If the batch arrives
+   * again within 30 days, this adds nothing. Returns how many jobs were added, also then.
    */
   moveIn?(batch: MovedBatch): Promise<number>;
 }

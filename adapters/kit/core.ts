@@ -6,7 +6,7 @@
  * @module
  */
 export { byteLength } from "../../src/define/body.ts";
-export { SEED_HEADER } from "../../src/define/checked.ts";
+export { SEED_HEADER, TAKEN_HEADER } from "../../src/define/checked.ts";
 export type { EnqueueOptions, QueueRef } from "../../src/define/enqueue_options.ts";
 export { lostResult } from "../../src/define/result.ts";
 export {

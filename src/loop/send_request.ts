@@ -33,9 +33,8 @@ export async function sendRequest(
   request: Request,
   more?: Partial<ExchangeRequest>,
 ): Promise<ExchangeReply> {
-  const { saves, verdicts } = request;
   const verb = more === undefined ? request.verb : "exchange";
-  const settle = saves.length === 0 ? verdicts : [...saves.map(settlementOf), ...verdicts];
+  const settle = settlementsOf(request);
   const renew = request.renew.map(({ id }) => id);
   const reply = await callVerb();
   const isWhole =
@@ -55,6 +54,14 @@ export async function sendRequest(
     await queue.abandon?.([request.abandon]);
     return { settled: [], renewed: [] };
   }
+}
+
+/** Returns the saves of a request, and then its verdicts. */
+export function settlementsOf({
+  saves,
+  verdicts,
+}: Pick<Request, "saves" | "verdicts">): readonly Settlement[] {
+  return saves.length === 0 ? verdicts : [...saves.map(settlementOf), ...verdicts];
 }
 
 function settlementOf({ job, save }: OutgoingSave): Settlement {

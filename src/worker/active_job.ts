@@ -18,6 +18,7 @@ import { never } from "../compat/job_step/steps/call.ts";
 import { reportSkipped } from "../compat/job_step/steps/skipped.ts";
 import type { Steps } from "../compat/job_step/steps/steps.ts";
 import { type BodyFault, decodeBody, type ReadBody, readBody, toBytes, toText } from "../define/body.ts";
+import { TAKEN_HEADER } from "../define/checked.ts";
 import type { AppContext } from "../define/context.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import type { BatchJob, Job, PauseKeyOptions, RetryOptions } from "../define/job.ts";
@@ -38,6 +39,7 @@ import { JobSpending } from "../job/running/job_budget.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { JobSize } from "../job/running/job_size.ts";
 import type { Outcome } from "../job/running/outcome.ts";
+import { assertNotOwnId } from "../job/running/own_id.ts";
 import { SavedWork } from "../job/running/saved_work.ts";
 import { untilDeploy } from "../job/running/until_deploy.ts";
 import { attemptOf, hasWaited, isRun, sendersHeaders } from "../job/saved.ts";
@@ -400,6 +402,9 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
 
   /** See {@linkcode Engine.complete}. */
   complete(verdict: Verdict, outcome: Outcome, doesNotFit?: string): Ending {
+    // A redrive then runs it. See `verdictForTakenId`.
+    if (verdict.kind === "dead" && outcome.kind === "interrupted" && TAKEN_HEADER in this.#delivery.headers)
+      this.work.setDead();
     // Only its engine can end a run that has begun, because it may have steps to undo.
     const wasCalled = outcome.kind === "returned" || outcome.kind === "threw";
     if (wasCalled && this.#context.isWorkflow && this.engine === undefined && isRun(this.#delivery)) {
@@ -502,6 +507,7 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;
     if (name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${name}`);
+    for (const followUp of planned.followUps) assertNotOwnId(this.#context, this.#delivery, followUp);
     if (this.#calls?.isLeftBehind()) return never();
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
     this.#allFollowUps.add(enqueuer, planned.followUps);

@@ -234,7 +234,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
       for (const target of [queue, (await open()).queue]) {
         const pending = of("b");
         await put(target, of("a", { delayMs: LONG_MS }));
-        await put(queue, ...group(queue, "g", 1, { target: target.name, pending }));
+        await put(queue, ...group(queue, `g-${target.name}`, 1, { target: target.name, pending }));
         await finish(queue);
         const added = await takeOne(target);
         same(shown([added]), shown([withoutTakenId(pending)]), "the added job");
@@ -253,6 +253,20 @@ export const keyedIdCases: readonly ConformanceCase[] = [
       await put(queue, ...group(queue, "g", 1, { pending: of("b") }));
       await queue.changeGroup!({ kind: "cancel", id: "g" });
       same((await queue.find!("x"))?.state, "done", "the holder");
+    },
+  },
+  {
+    name: "keyed ids: a moved job arrives without the taken id",
+    needs: ["keyedIds", "moveOut", "find"],
+    async run({ queue }) {
+      await put(queue, of("a", { delayMs: LONG_MS }));
+      const jobs = [of("b"), of("a")].map(({ delayMs: _, ...one }) => ({
+        ...one,
+        attempts: 0,
+        enqueuedAt: 1,
+      }));
+      same(await queue.moveIn!({ id: "batch", jobs }), 1, "the number of added jobs");
+      await arrived(queue, [of("b")], "moveIn");
     },
   },
   {

@@ -16,10 +16,10 @@ import { NATS_LACKS } from "./nats_engine.ts";
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
   memory: 373,
-  sqlite: 387,
-  redis: 387,
-  postgres: 387,
-  nats: 317,
+  sqlite: 388,
+  redis: 388,
+  postgres: 388,
+  nats: 318,
   rabbitmq: 98,
 } as const;
 
