@@ -8,6 +8,7 @@ import * as v from "valibot";
 import type { LogSink } from "../log.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { callable, flag, having, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
+import { declaredBy } from "./declared.ts";
 import { type Around, type ResolvedOptions, resolveOptions, type WorkerOptions } from "./options.ts";
 import { type HandlerParts, type QueueHandler, queueHandler } from "./queue.ts";
 import type { WorkerSchedules } from "./schedule.ts";
@@ -83,10 +84,15 @@ export function resolveWorker(
     const why = `queue ${unhandled} has no handler here. Add it to queues`;
     throw invalid("schedules", definition.schedules, "for the worker", why);
   }
+  const declared = declaredBy((name) => queues[names.indexOf(name)]?.queue);
   return Object.freeze<WorkerDefinition>({
     kind: "eddy-worker",
     queues: Object.freeze(
-      queues.map(queueHandler).map((handler) => Object.freeze({ handler, options: resolveOptions(handler) })),
+      queues
+        .map(queueHandler)
+        .map((handler) =>
+          Object.freeze({ handler, options: Object.freeze({ ...resolveOptions(handler), declared }) }),
+        ),
     ),
     ...rest,
     log: definition.log,
