@@ -9,6 +9,7 @@ import { type Declared, declaredBy } from "../../src/define/declared.ts";
 import type { QueueName } from "../../src/define/enqueue_options.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
+import { shortTokenFault } from "../../src/http/auth.ts";
 import { streamPartition } from "../../src/http/partitions.ts";
 import { customerOf, forCustomer } from "../../src/job/customers.ts";
 import { withAppHeaders } from "../../src/job/enqueue/new_jobs.ts";
@@ -142,15 +143,23 @@ export function jobsOn<Own extends Host>(
     }
   });
   const declared: Declared = (queue) => forCustomer(inApp(queue), customerOf(Object(queue)));
-  const secret = () => {
+  const secret = (request?: Request) => {
     const found = settings.streamSecret || apiToken(host.env);
-    if (found !== undefined) return found;
-    throw new InvalidOptionError("Streams need a secret. Set EDDY_TOKEN, or pass streamSecret to createJobs");
+    if (found === undefined)
+      throw new InvalidOptionError(
+        "Streams need a secret. Set EDDY_TOKEN, or pass streamSecret to createJobs",
+      );
+    const name = settings.streamSecret ? "streamSecret" : "EDDY_TOKEN";
+    const fault = shortTokenFault(name, found, () =>
+      (seam.host ?? host).platform().productionSign?.(request),
+    );
+    if (fault !== undefined) throw new InvalidOptionError(fault);
+    return found;
   };
   const stream = reportingSettings((request) => {
     const partition = partitioned && streamPartition(partitioned.list, request);
     return (seam.host ?? partitioned?.in(partition as string) ?? host).withPorts((ports, stopping) =>
-      streamResponse({ ...ports, secret: secret(), partition, stopping }, request),
+      streamResponse({ ...ports, secret: secret(request), partition, stopping }, request),
     );
   });
   const withOwnQueues = <Query extends RunQuery>(query: Query, action?: BulkAction): Query => {
@@ -164,6 +173,7 @@ export function jobsOn<Own extends Host>(
 
   const methodsOn = (real: Host, partition?: string): JobsMethods => {
     const own = (): Host => seam.host ?? real;
+    const assertMayChange = (): void => own().assertMayChange?.();
     // A call without its partition is refused in tests too.
     const store = real === partitioned ? () => real : own;
     const wakes = waking(settings, own, partition);
@@ -171,14 +181,19 @@ export function jobsOn<Own extends Host>(
       await wakes.after(own().drain({ ...options, budget: checkedBudget(options?.budget) }));
     const producer = lazyProducer((...call) => store().produce(...call), {
       onEnqueued,
+      assertMayChange,
       owns,
       declared,
       headers: settings.headers,
       waking: wakes,
     });
-    const edit = async <T>(call: (schedules: ScheduleMethods) => Promise<T>): Promise<T> => {
+    const read = async <T>(call: (schedules: ScheduleMethods) => Promise<T>): Promise<T> => {
       const { manage } = managing(settings.hasWorker ? worker().schedules : settings.schedules);
       return await store().withPorts((ports) => call(manage({ ...ports, log: settings.log })));
+    };
+    const edit: typeof read = async (call) => {
+      assertMayChange();
+      return await read(call);
     };
     const plan: typeof edit = async (call) => {
       const result = await edit(call);
@@ -198,7 +213,7 @@ export function jobsOn<Own extends Host>(
           const copied = copyJob({ ...schedule, job: copy(job) }, schedule.queue);
           await plan((all) => all.set(copied));
         },
-        list: (queue) => edit((all) => all.list(queue)),
+        list: (queue) => read((all) => all.list(queue)),
         pause: (queue, name) => edit((all) => all.pause(queue, name)),
         resume: (queue, name) => plan((all) => all.resume(queue, name)),
         trigger: (queue, name) => plan((all) => all.trigger(queue, name)),

@@ -33,6 +33,8 @@ interface App {
   readonly waking: Waking;
   readonly declared: Declared;
   onEnqueued(queue: QueueName): void;
+  /** Throws if this deployment may not change jobs. */
+  assertMayChange(): void;
   /** True if the queue is in the app's `queues`, so that its name is no mistake. */
   owns(queue: QueueName): boolean;
 }
@@ -41,6 +43,7 @@ export function lazyProducer(produce: Host["produce"], app: App, isInTransaction
   const { headers, waking, declared } = app;
   const call = async <Name extends MethodName>(name: Name, given: ArgumentsOf<Name>): Promise<unknown> => {
     const { writes, staysInQueue, enqueues, addedReadyJob, ifUnused } = METHODS[name];
+    if (writes) app.assertMayChange();
     const named = withDeclaredQueues(name, given, declared);
     const args = snapshot(name, headers ? withHeaders(name, named, headers) : named);
     const queue = args[0] as QueueName;

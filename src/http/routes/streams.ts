@@ -3,11 +3,13 @@
  *
  * @module
  */
+
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { type StreamOptions, streamResponse } from "../../job/streams/response.ts";
 import { type StreamSigner, streamToken } from "../../job/streams/token.ts";
 import { options, whole } from "../../util/validate.ts";
+import { assertLongEnough } from "../auth.ts";
 import type { QueueRegistry } from "../registry.ts";
 import {
   assertNoParameters,
@@ -27,8 +29,10 @@ export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined
 /** Returns the route for browsers. */
 export function streamRoute(ports: Omit<StreamOptions, "secret">, signer: () => StreamSigner): Hono {
   const routes = new Hono();
-  const respond = (request: Request) =>
-    streamResponse({ ...signer(), ...ports, partition: partitionOf.get(request) }, request);
+  const respond = (request: Request) => {
+    assertLongEnough(signer().secret, ports.platform, request);
+    return streamResponse({ ...signer(), ...ports, partition: partitionOf.get(request) }, request);
+  };
   routes.get("/stream", (c) => {
     // A request without any parameter lacks its token, and gets 401.
     if (c.req.url.includes("?")) parametersOf(c, STREAM_PARAMETERS);
