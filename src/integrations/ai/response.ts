@@ -93,7 +93,7 @@ export async function chatResponse<Input>(
   let token: string;
   try {
     // A POST needs no token, but nobody could read its answer without one.
-    token = await jobs.streamToken(chats, id);
+    token = await jobs.streamToken(chats, id, { opensAnyJob: true });
   } catch (error) {
     return notConfigured(error);
   }

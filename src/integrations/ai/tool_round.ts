@@ -115,7 +115,8 @@ export class ToolRound {
       } catch (error) {
         if (!(error instanceof StepError)) throw error;
         const errorText = error.cause.message;
-        this.#write({ type: "tool-output-error", ...fieldsOf(call), errorText });
+        // Only the model learns why. The page is a visitor's.
+        this.#write({ type: "tool-output-error", ...fieldsOf(call), errorText: "The tool has failed" });
         this.outputs.set(toolCallId, { type: "error-text", value: errorText });
         this.parts.push({ type: "tool-error", toolCallId, error: errorText });
       }

@@ -123,23 +123,23 @@ export class JobEvents {
   }
 }
 
-/** Returns the last event of a job that has ended or is gone. */
+/** Returns the last event of a job that has ended or is gone. Its reader is a visitor, and gets no error's text. */
 export function lastEvent(job: PeekedJob | undefined): string | undefined {
   if (job === undefined) {
     const why = "The job was cancelled, has expired, or is done and was not kept";
     return message(LAST_ID, "failed", { code: "unknown-job", message: why });
   }
-  if (job.state === "dead") {
-    // Further lines may quote a stack.
-    const [why] = (job.error ?? "").split("\n");
-    return message(LAST_ID, "failed", { code: "job-failed", message: why });
-  }
+  if (job.state === "dead")
+    return message(LAST_ID, "failed", { code: "job-failed", message: "The job has failed" });
   if (job.state !== "done") return undefined;
   if (readSaved(job.saved).status === "cancelled")
     return message(LAST_ID, "failed", { code: "job-cancelled", message: "The run was cancelled" });
   const { result = null, resultLost } = readResult(job.result ?? "null");
   if (resultLost === undefined) return message(LAST_ID, "done", shownResult(result));
-  return message(LAST_ID, "failed", { code: "result-lost", message: resultLost });
+  return message(LAST_ID, "failed", {
+    code: "result-lost",
+    message: "The job is done, but its result was not kept",
+  });
 }
 
 function message(id: string, type: string, data: unknown): string {

@@ -4,17 +4,18 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, JobState, PeekedJob } from "../../broker.ts";
+import type { Broker, BrokerQueue, PeekedJob } from "../../broker.ts";
 import { describeThrown } from "../../errors.ts";
 import type { LogSink } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
 import { sleep } from "../../util/async.ts";
 import { readSaved, type Saved } from "../saved.ts";
-import { lastActive, unlessBefore } from "../shared_ids.ts";
+import type { Find } from "../shared_ids.ts";
 import { waitingFor } from "../waits/details.ts";
 import { JobChanges } from "../waits/job_changes.ts";
 import { JobEvents, lastEvent } from "./events.ts";
 import type { UnsavedText } from "./live.ts";
+import { findOwn, markOf, mayStillAppear } from "./own_job.ts";
 import { type Activity, LIVE_MS, leastPauseMs, pollInMs } from "./pace.ts";
 import { readStream, readUnsaved, type StreamText, withUnsaved } from "./reading.ts";
 import type { Grant } from "./token.ts";
@@ -27,8 +28,6 @@ const KEEP_ALIVE_MS = 5_000;
 const SAFETY_MS = { runningJob: 5_000, run: 60_000 } as const;
 /** The first poll waits this long for the subscription, in milliseconds. */
 const WATCH_WITHIN_MS = 500;
-/** How long after its token a job may appear, in milliseconds. Its enqueue may still be in flight. */
-const APPEARS_WITHIN_MS = 5_000;
 /** The share of each limit of the invocation that polls may use. The application may need the rest. */
 const SHARE_OF_LIMITS = 0.7;
 /** Workers cannot measure CPU time, so it is planned: per poll, per other write, and per character. */
@@ -78,6 +77,8 @@ class Follower {
   readonly #events: JobEvents;
   readonly #wallMs: number;
   #job: PeekedJob | undefined;
+  /** Once a job has been read, no other counts. */
+  #mark: string | undefined;
   #saved: Saved = {};
   #stored: StreamText | undefined;
   /** The last text that the job has published. */
@@ -90,6 +91,7 @@ class Follower {
   constructor(following: Following) {
     const { platform, queue, grant, lastEventId, sendsEdits, signal } = following;
     this.#following = following;
+    this.#mark = grant.mark;
     this.#wallMs = platform.streamMs ?? platform.limits.wallMs;
     this.#events = new JobEvents(lastEventId, platform.wallNow(), sendsEdits);
     this.#cpuLeftMs = platform.limits.cpuMs * SHARE_OF_LIMITS;
@@ -120,7 +122,7 @@ class Follower {
     if (sendsEdits) await this.reports.begin(WATCH_WITHIN_MS);
     // A reader that stops reading suspends this loop, perhaps until after the token has expired.
     while (!signal.aborted && platform.wallNow() < grant.expiresAt) {
-      const mayAppear = !events.hasBegun && platform.wallNow() < grant.issuedAt + APPEARS_WITHIN_MS;
+      const mayAppear = !events.hasBegun && mayStillAppear(this.#mark, grant.issuedAt, platform.wallNow());
       const changes = await this.#poll(mayAppear);
       const job = this.#job;
       const last = (job === undefined && mayAppear) || events.isBehind ? undefined : lastEvent(job);
@@ -145,12 +147,13 @@ class Follower {
   async #poll(mayAppear: boolean): Promise<string> {
     const { platform, queue, grant } = this.#following;
     const events = this.#events;
-    const find = async (states?: readonly JobState[]) => await queue.find?.(grant.id, states);
+    const find: Find = async (...filter) => await queue.find?.(grant.id, ...filter);
     const before = this.#job;
+    const read = () => findOwn(find, this.#mark, grant.issuedAt);
     // One poll can miss a job that a worker moves meanwhile.
-    const read = async () => unlessBefore(await lastActive(find), before);
     const job = (await read()) ?? (mayAppear ? undefined : await read());
     this.#job = job;
+    if (job !== undefined) this.#mark = markOf(job);
     if (job === undefined && (events.hasBegun || !mayAppear)) return "";
     if (job?.saved !== before?.saved) this.#saved = readSaved(job?.saved);
     const { stream, draft, progress } = this.#saved;

@@ -4,14 +4,13 @@
  * @module
  */
 import { type Broker, offers, supports } from "../../broker.ts";
-import { defaultSettings, queue as defineQueue } from "../../define/queue.ts";
 import { notSupported } from "../../errors.ts";
 import type { LogSink } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
 import { queryOf } from "../../util/query.ts";
 import { LAST_ID } from "./events.ts";
 import { follow } from "./follow.ts";
-import { readToken, type StreamSigner } from "./token.ts";
+import { queueOf, readToken, type StreamSigner } from "./token.ts";
 
 export interface StreamOptions extends StreamSigner {
   /** Has to stay open until the response's body has ended. */
@@ -50,7 +49,7 @@ export async function streamResponse(options: StreamOptions, request: Request): 
   const lastEventId = request.headers.get("last-event-id") ?? "";
   // This status tells an EventSource not to connect again.
   if (lastEventId === LAST_ID) return noContent();
-  const queue = broker.queue(grant.queue, defaultSettings(defineQueue(grant.queue)));
+  const queue = queueOf(broker, grant);
   if (!offers(queue, "find") || !supports(broker, "keepDone"))
     return refusal(501, { error: notSupported(broker, "streams").message, code: "not-supported" });
   // By default nginx collects a response before it passes it on.

@@ -3,11 +3,16 @@
  *
  * @module
  */
+import { type Broker, type BrokerQueue, offers } from "../../broker.ts";
+import { defaultSettings, queue as defineQueue } from "../../define/queue.ts";
 import { isJobId, isQueueName, storedId } from "../../names.ts";
 import type { Platform } from "../../platform.ts";
 import { fromBase64, toBase64 } from "../../util/base64.ts";
 import { type Duration, durationMs } from "../../util/duration.ts";
 import { assertKnownFields, invalid } from "../../util/validate.ts";
+import { seenBy } from "../customers.ts";
+import { newest } from "../shared_ids.ts";
+import { ANY_JOB, markOf } from "./own_job.ts";
 
 export interface StreamSigner {
   /** Signs the tokens. Use a long random text, because anyone with a token can test guesses of it. */
@@ -15,11 +20,20 @@ export interface StreamSigner {
   readonly platform: Pick<Platform, "wallNow">;
   /** The partition of the jobs. Tokens name it, and open no other. */
   readonly partition?: string | undefined;
+  /**
+   * Where the job is looked up, so that its token opens no other job with its id. Without a broker, a token
+   * also opens a job that takes the id within five seconds.
+   */
+  readonly broker?: Broker | undefined;
+  /** @internal The customer for whom tokens are made. They open no job that is marked as another's. */
+  readonly customer?: string | undefined;
 }
 
 export interface StreamTokenOptions {
   /** For how long the token is valid. Default `"1h"`. */
   readonly expiresIn?: Duration | undefined;
+  /** @internal True for a token that never leaves the server. It needs no lookup. */
+  readonly opensAnyJob?: boolean | undefined;
 }
 
 /** The content of a token. Its id is the stored one, and its times are Unix milliseconds. */
@@ -29,6 +43,9 @@ export interface Grant {
   readonly issuedAt: number;
   readonly expiresAt: number;
   readonly partition?: string | undefined;
+  /** See own_job.ts. */
+  readonly mark?: string | undefined;
+  readonly customer?: string | undefined;
 }
 
 const PURPOSE = "for a stream token";
@@ -36,12 +53,12 @@ const FIELDS: ReadonlySet<string> = new Set<keyof StreamTokenOptions>(["expiresI
 const encoder = new TextEncoder();
 
 /**
- * Returns a token for one job's stream. It needs no escaping in a URL. Sends no request.
+ * Returns a token for one job's stream. It needs no escaping in a URL.
  *
  * @throws {InvalidOptionError} when an argument cannot be used.
  */
 export async function streamToken(
-  { secret, platform, partition }: StreamSigner,
+  { secret, platform, partition, broker, customer }: StreamSigner,
   queue: { readonly name: string },
   id: string,
   options: StreamTokenOptions = {},
@@ -49,13 +66,29 @@ export async function streamToken(
   if (!isQueueName(queue?.name))
     throw invalid("queue", queue, PURPOSE, 'expected what queue("NAME") returns');
   if (!isJobId(storedId(id))) throw invalid("id", id, PURPOSE, "expected the id of a job");
-  assertKnownFields("create a stream token", "", options, FIELDS);
+  if (!options?.opensAnyJob) assertKnownFields("create a stream token", "", options, FIELDS);
   const validMs = durationMs("expiresIn", options.expiresIn ?? "1h", PURPOSE);
+  const key = await keyOf(secret);
   const now = platform.wallNow();
-  const fields = [queue.name, storedId(id), now, now + validMs, ...(partition ? [partition] : [])];
+  const mark = options.opensAnyJob
+    ? ANY_JOB
+    : broker && (await findMark(queueOf(broker, { queue: queue.name, customer }), storedId(id)));
+  const fields = [queue.name, storedId(id), now, now + validMs, partition, mark, customer];
   const content = toBase64Url(encoder.encode(JSON.stringify(fields)));
-  const signature = await crypto.subtle.sign("HMAC", await keyOf(secret), encoder.encode(content));
+  const signature = await crypto.subtle.sign("HMAC", key, encoder.encode(content));
   return `${content}.${toBase64Url(new Uint8Array(signature))}`;
+}
+
+/** Returns the queue of a token, as its customer sees it. */
+export function queueOf(broker: Broker, { queue, customer }: Pick<Grant, "queue" | "customer">): BrokerQueue {
+  return seenBy(customer, broker.queue(queue, defaultSettings(defineQueue(queue))));
+}
+
+async function findMark(queue: BrokerQueue, id: string): Promise<string | undefined> {
+  if (!offers(queue, "find")) return undefined;
+  await queue.open();
+  const job = await newest((...filter) => queue.find(id, ...filter));
+  return job && markOf(job);
 }
 
 /** Returns a token's content, or undefined if this secret did not sign it. It may have expired. */
@@ -65,8 +98,8 @@ export async function readToken(secret: string, token: string): Promise<Grant | 
   if (content === undefined || signature === undefined) return undefined;
   if (!(await crypto.subtle.verify("HMAC", key, fromBase64Url(signature), encoder.encode(content))))
     return undefined;
-  const [queue, id, issuedAt, expiresAt, partition] = fieldsOf(content);
-  return { queue, id, issuedAt, expiresAt, partition } as Grant;
+  const [queue, id, issuedAt, expiresAt, partition, mark, customer] = fieldsOf(content);
+  return { queue, id, issuedAt, expiresAt, partition, mark, customer } as Grant;
 }
 
 /** Returns the partition that a token names, without checking its signature. */
@@ -79,7 +112,8 @@ export function partitionOfToken(token: string): unknown {
 }
 
 function fieldsOf(content: string): unknown[] {
-  return JSON.parse(new TextDecoder().decode(fromBase64Url(content)));
+  const fields: unknown[] = JSON.parse(new TextDecoder().decode(fromBase64Url(content)));
+  return fields.map((field) => field ?? undefined);
 }
 
 function keyOf(secret: string): Promise<CryptoKey> {

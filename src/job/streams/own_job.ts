@@ -1,0 +1,42 @@
+/**
+ * Tells a token's job from other jobs with its id, which may be another user's.
+ *
+ * A token has the mark of the job that had the id when it was signed. If there was no such job, the token
+ * opens only one that is enqueued within five seconds.
+ *
+ * @module
+ */
+import type { PeekedJob } from "../../broker.ts";
+import { LISTED_HEADER } from "../../define/checked.ts";
+import { ALL_STATES } from "../../port/states.ts";
+import { type Find, lastActive } from "../shared_ids.ts";
+
+/** How long after its token a job may appear, in milliseconds. Its enqueue may still be in flight. */
+const APPEARS_WITHIN_MS = 5_000;
+/** The mark in a token that never leaves the server. */
+export const ANY_JOB = "*";
+
+/** Returns a text that stays the same for a job's whole life. A restart enqueues a run again, with its headers. */
+export function markOf({ headers, enqueuedAt }: PeekedJob): string {
+  return headers[LISTED_HEADER] ?? String(enqueuedAt);
+}
+
+/** True if nobody has seen the job of a token yet, and it is worth waiting for. */
+export function mayStillAppear(mark: string | undefined, issuedAt: number, now: number): boolean {
+  return (mark === undefined || mark === ANY_JOB) && now < issuedAt + APPEARS_WITHIN_MS;
+}
+
+/** Returns the job that a token opens. */
+export async function findOwn(
+  find: Find,
+  mark: string | undefined,
+  issuedAt: number,
+): Promise<PeekedJob | undefined> {
+  const isOwn = (job: PeekedJob): boolean =>
+    mark === undefined ? job.enqueuedAt <= issuedAt + APPEARS_WITHIN_MS : markOf(job) === mark;
+  const shown = await lastActive(find);
+  if (shown === undefined || mark === ANY_JOB || isOwn(shown)) return shown;
+  // Another job may hide it, as a running job with `unique` hides its successor.
+  const others = await Promise.all(ALL_STATES.map((state) => find([state], { newestFirst: true })));
+  return others.find((job) => job && isOwn(job));
+}
