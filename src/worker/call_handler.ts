@@ -63,6 +63,8 @@ function callWith(
   if (jobs.length === 0) return INTERRUPTED;
   call.called = jobs.length === call.jobs.length ? call.held : call.held.filter(isCallable);
   started(call);
+  // One value would be the result of every job of a batch, and those may belong to different customers.
+  const ended = callback.kind === "single" ? returned : (): Outcome => RETURNED;
   try {
     const result =
       around === undefined
@@ -71,9 +73,9 @@ function callWith(
             () => untilEndOrLeft(call, async () => handle(callback, jobs)),
             jobs as readonly Job[] as [Job, ...Job[]],
           );
-    if (!isPromise(result)) return returned(result);
+    if (!isPromise(result)) return ended(result);
     // A thenable need not be a promise. It may throw, or call back twice.
-    return Promise.resolve(result).then(returned, threw);
+    return Promise.resolve(result).then(ended, threw);
   } catch (error) {
     return threw(error);
   }
@@ -136,7 +138,7 @@ export function outcomeOf(
   const job = call.jobs[index] as ActiveJob;
   const fault = call.faults[index];
   if (fault !== undefined) return outcomeOfInvalid(job, fault, context);
-  if (job.isAcked) return job.ownOutcome ?? (ended.kind === "returned" ? ended : RETURNED);
+  if (job.isAcked) return job.ownOutcome ?? RETURNED;
   const { decision, abortReason, engine } = job;
   const imposed = engine?.outcome
     ? engine.outcome(ended, () => outcomeAfterAbort(call, job, ended))
