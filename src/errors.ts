@@ -7,6 +7,7 @@
  */
 
 import { MAX_ERROR_LENGTH } from "./broker.ts";
+import { withoutSecrets } from "./error_secrets.ts";
 import { rootCause, withCause } from "./root_cause.ts";
 
 const CODES = [
@@ -50,7 +51,7 @@ export function isEddyError(thrown: unknown): thrown is Error & { readonly code:
 
 /** Returns an error's text for a page or a report. Others' messages may contain a secret, so they stay out. */
 export function shownReason(thrown: unknown): string {
-  if (isEddyError(thrown) || thrown instanceof RangeError) return thrown.message;
+  if (isEddyError(thrown) || thrown instanceof RangeError) return withoutSecrets(thrown.message);
   return `An unexpected ${thrown instanceof Error ? thrown.name : typeof thrown} was thrown`;
 }
 
@@ -412,7 +413,8 @@ export class EnqueueError extends Error {
 }
 
 /**
- * Returns what was thrown as a text. Never throws, even for an error whose fields throw when they are read.
+ * Returns what was thrown as a text, with only the origin of each URL. Never throws, even for an error whose
+ * fields throw when they are read.
  *
  * @example
  * ```ts
@@ -420,17 +422,22 @@ export class EnqueueError extends Error {
  * ```
  */
 export function describeThrown(thrown: unknown): string {
-  if (typeof thrown === "string") return thrown;
+  if (typeof thrown === "string") return withoutSecrets(thrown);
   try {
     if (thrown instanceof Error) {
       const why = fetchFault(thrown);
       const message = thrown.message || (thrown instanceof AggregateError && rootCause(thrown)) || "";
-      return `${thrown.name}: ${message}${why === undefined ? "" : ` (${why})`}`;
+      return withoutSecrets(`${thrown.name}: ${message}${why === undefined ? "" : ` (${why})`}`);
     }
   } catch {
     // Described by its kind below.
   }
-  return noError(thrown);
+  return withoutSecrets(noError(thrown));
+}
+
+/** Returns only the message of what was thrown, with only the origin of each URL. */
+export function messageOf(thrown: unknown): string {
+  return withoutSecrets(thrown instanceof Error ? thrown.message : noError(thrown));
 }
 
 /** Returns the text of a failed attempt as it is stored and logged, with its root cause. */
@@ -441,10 +448,7 @@ export function describeFailure(thrown: unknown): string {
 /** How many causes of an error are read. */
 const MAX_CAUSES = 5;
 
-/**
- * Returns why a `fetch` failed. Node and Deno say that only in a cause. The URL is left out, because it may
- * contain a token.
- */
+/** Returns why a `fetch` failed. Node and Deno say that only in a cause. */
 function fetchFault(thrown: Error): string | undefined {
   let error: unknown = thrown;
   for (let n = 0; n < MAX_CAUSES && error instanceof Error; n += 1, error = error.cause) {
@@ -452,7 +456,7 @@ function fetchFault(thrown: Error): string | undefined {
     if (message !== "fetch failed" || !(cause instanceof Error)) continue;
     // A host with several addresses has one error for each, and no message of its own.
     const first: unknown = cause instanceof AggregateError ? cause.errors[0] : cause;
-    return first instanceof Error ? first.message.replace(/ for url \(\S+\)/, "") : undefined;
+    return first instanceof Error ? first.message : undefined;
   }
   return undefined;
 }
@@ -462,7 +466,7 @@ export function stackOf(error: Error): string | undefined {
   const stacks: string[] = [];
   try {
     for (let one: unknown = error; one instanceof Error && stacks.length <= MAX_CAUSES; one = one.cause)
-      stacks.push(String(one.stack));
+      stacks.push(withoutSecrets(String(one.stack)));
   } catch {
     // The stacks that could be read are shown.
   }
@@ -488,11 +492,11 @@ export function noError(thrown: unknown): string {
 }
 
 /**
- * Returns an error's text as it is stored and logged: well-formed, and at most {@linkcode MAX_ERROR_LENGTH}
- * long.
+ * Returns an error's text as it is stored and logged: well-formed, without secrets, and at most
+ * {@linkcode MAX_ERROR_LENGTH} long.
  */
 export function cutErrorText(text: string): string {
-  const wellFormed = text.isWellFormed() ? text : text.toWellFormed();
+  const wellFormed = withoutSecrets(text).toWellFormed();
   return wellFormed.length > MAX_ERROR_LENGTH
     ? `${wellFormed.slice(0, MAX_ERROR_LENGTH - 1)}…`.toWellFormed()
     : wellFormed;

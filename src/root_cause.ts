@@ -5,6 +5,8 @@
  * @module
  */
 
+import { withoutSecrets } from "./error_secrets.ts";
+
 const MAX_CAUSES = 5;
 const CAUSED_BY = "\nCaused by: ";
 
@@ -37,10 +39,10 @@ export function errorLine(error: string): string {
   return (error.trimStart().split("\n", 1)[0] as string).slice(0, 200).toWellFormed();
 }
 
-/** Returns the line of the root cause, if there is a cause. Deno's has a URL, which may contain a token. */
+/** Returns the line of the root cause, if there is a cause. */
 export function rootCause(thrown: unknown): string | undefined {
   const root = causesOf(thrown).at(-1);
-  return root && errorLine(root.message.replace(/ for url \(\S+\)/, ""));
+  return root && errorLine(withoutSecrets(root.message));
 }
 
 /** Adds the root cause to an error's text, unless its first line has it. Cuts the text to make room. */

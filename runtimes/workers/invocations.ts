@@ -7,7 +7,7 @@
 
 import type { Broker } from "../../src/broker.ts";
 import { defaultSettings } from "../../src/define/queue.ts";
-import { InvalidOptionError, isEddyError, noError } from "../../src/errors.ts";
+import { InvalidOptionError, isEddyError, messageOf } from "../../src/errors.ts";
 import { closeAfter } from "../../src/job/streams/close_after.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
@@ -129,7 +129,7 @@ export class Invocations<Env> {
     } catch (error) {
       this.#hasSchedules = false;
       this.log("error", "Could not add the schedules. The next invocation tries again", {
-        error: error instanceof Error ? error.message : noError(error),
+        error: messageOf(error),
       });
     }
   }
@@ -143,7 +143,7 @@ export class Invocations<Env> {
       await this.#options.consumer?.(env).poke();
     } catch (error) {
       this.log("error", "Could not poke the consumer object. Its jobs wait for its next poll", {
-        error: error instanceof Error ? error.message : noError(error),
+        error: messageOf(error),
       });
     }
   }

@@ -174,6 +174,7 @@ describe("the loop", () => {
     expect(reached.filter((path) => !/^src\/(loop|port)\//.test(path))).toEqual([
       "src/broker.ts",
       "src/diagnostics.ts",
+      "src/error_secrets.ts",
       "src/errors.ts",
       "src/log.ts",
       "src/names.ts",
@@ -234,6 +235,7 @@ describe("the walls", () => {
     "src/define/failed_job.ts",
     "src/define/json.ts",
     "src/define/json_losses.ts",
+    "src/error_secrets.ts",
     "src/job/error_groups.ts",
     "src/job/list/types.ts",
     "src/job/past_attempts.ts",

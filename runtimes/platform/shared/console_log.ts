@@ -4,6 +4,7 @@
  * @module
  */
 import { boundedJson } from "../../../src/define/json.ts";
+import { withoutSecrets } from "../../../src/error_secrets.ts";
 import type { LogLevel, LogSink } from "../../../src/log.ts";
 
 /** Prints each log line to the console, as JSON. */
@@ -33,8 +34,9 @@ export function fieldJson(value: unknown): string | undefined {
   return boundedJson(value, jsonValue);
 }
 
-/** Replaces values that JSON does not have. */
-function jsonValue(_key: string, value: unknown): unknown {
+/** Replaces values that JSON does not have. An error's own `toJSON` may return its whole request. */
+function jsonValue(this: Record<string, unknown>, key: string, value: unknown): unknown {
   if (typeof value === "bigint") return value.toString();
-  return value instanceof Error ? `${value.name}: ${value.message}` : value;
+  const given = this[key];
+  return given instanceof Error ? withoutSecrets(`${given.name}: ${given.message}`) : value;
 }

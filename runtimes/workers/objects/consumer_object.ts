@@ -7,7 +7,7 @@
 
 import { DurableObject } from "cloudflare:workers";
 import type { Broker } from "../../../src/broker.ts";
-import { noError } from "../../../src/errors.ts";
+import { messageOf } from "../../../src/errors.ts";
 import type { LogSink } from "../../../src/log.ts";
 import type { Platform, PlatformLimits } from "../../../src/platform.ts";
 import type { BudgetOptions, DrainReport } from "../../../src/worker/drain/drain.ts";
@@ -156,7 +156,7 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
         this.#status = { draining: false, lastReport, lastError: null };
         return lastReport;
       } catch (error) {
-        const lastError = error instanceof Error ? error.message : noError(error);
+        const lastError = messageOf(error);
         this.#status = { ...this.#status, draining: false, lastError };
         throw error;
       }

@@ -21,7 +21,7 @@ import { DurableObject } from "cloudflare:workers";
 import type { FollowUpRoute, OutboxBatch } from "../../../adapters/sqlite/enqueue/outbox.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { isScratchName } from "../../../src/diagnostics.ts";
-import { describeThrown } from "../../../src/errors.ts";
+import { describeThrown, messageOf } from "../../../src/errors.ts";
 import type { LogSink } from "../../../src/log.ts";
 import type { PlatformLimits } from "../../../src/platform.ts";
 import { asError } from "../../../src/util/async.ts";
@@ -267,8 +267,7 @@ function makeDrains<Env>(
       });
     },
     failed(error, retryInMs) {
-      const text = error instanceof Error ? error.message : typeof error;
-      log("error", "Could not drain the queue", { retryInMs, error: text });
+      log("error", "Could not drain the queue", { retryInMs, error: messageOf(error) });
       report(error);
     },
   });

@@ -27,6 +27,7 @@ import { Producer } from "../../compat/producer.ts";
 import type { GroupOptions, JobToEnqueue, QueueRef } from "../../define/enqueue_options.ts";
 import type { Job } from "../../define/job.ts";
 import type { Around } from "../../define/options.ts";
+import { withoutSecrets } from "../../error_secrets.ts";
 import { asError } from "../../util/async.ts";
 import { type StepWrapper, wrapSteps } from "../../workflow/step_wrappers.ts";
 
@@ -135,9 +136,11 @@ function traced<T>(name: string, options: SpanOptions, parent: Context, run: () 
 
 function failed(span: Span, error: unknown): void {
   const known = asError(error);
-  span.recordException(known);
-  span.setAttribute("error.type", known.name);
-  span.setStatus({ code: SpanStatusCode.ERROR, message: known.message });
+  const message = withoutSecrets(known.message);
+  const { name, code = "", stack = "" }: Error & { code?: string } = known;
+  span.recordException({ name, code, message, stack: withoutSecrets(stack) });
+  span.setAttribute("error.type", name);
+  span.setStatus({ code: SpanStatusCode.ERROR, message });
 }
 
 /** Returns the context in which a job was enqueued. */
