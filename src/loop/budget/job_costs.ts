@@ -44,6 +44,8 @@ export class JobCosts {
   hiddenPerJob: number;
   /** See {@linkcode Memo.needsWholeBudget}. */
   needsWholeBudget: boolean;
+  /** See {@linkcode Memo.callsAlone}. connections/use.ts counts them. */
+  callsAlone: number;
   /** The number of jobs that this drain has started, and of those that it has not cut short. */
   startedJobs = 0;
   finishedJobs = 0;
@@ -78,6 +80,7 @@ export class JobCosts {
     const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN_REQUESTS.kept;
     this.hiddenPerJob = limits.requestsPerJob ?? (hidden < HIDDEN_REQUESTS.least ? 0 : hidden);
     this.needsWholeBudget = this.earlier?.needsWholeBudget ?? false;
+    this.callsAlone = this.earlier?.callsAlone ?? 0;
   }
 
   /** The requests of a usual job in this drain. */
@@ -189,7 +192,7 @@ export class JobCosts {
 
   /** Returns the queue's next memo, or undefined if nothing is known. */
   memo({ options }: Pick<QueueState, "options">, measured: EarlierJobStats): string | undefined {
-    const { earlier, needsWholeBudget } = this;
+    const { earlier, needsWholeBudget, callsAlone } = this;
     const { perBatchedJob, perCall, ofOneJob } = this.#calls.requests;
     const requestsPerJob =
       perBatchedJob ?? this.#averageRequests ?? earlier?.requestsPerJob ?? (needsWholeBudget ? 0 : undefined);
@@ -213,7 +216,7 @@ export class JobCosts {
     const isCostly = options.batchSize > 1 && ofOneJob > maxRequests * MAX_PEAK_SHARE.batch;
     const ofCalls = { jobsPerCall: perCall?.jobs, ofOneJob: isCostly ? Math.ceil(ofOneJob) : undefined };
     return withQueueOrder(
-      toMemo({ ...measured, ...perJob, ...ofCalls, needsWholeBudget, peak, second }),
+      toMemo({ ...measured, ...perJob, ...ofCalls, needsWholeBudget, callsAlone, peak, second }),
       this.#queueOrder,
     );
   }

@@ -11,6 +11,8 @@ export interface Memo extends EarlierJobStats {
   readonly jobsPerCall?: number | undefined;
   /** The requests of a batch handler's call with one job, if those are many. */
   readonly ofOneJob?: number | undefined;
+  /** Set if a recent call has fanned out beyond the connections: how many more calls run one at a time. */
+  readonly callsAlone?: number | undefined;
   /** The requests per job that the platform seems to count, but the drain cannot see. */
   readonly hiddenPerJob?: number;
   /** True if a job did not fit beside others. The next drain runs the queue's first job alone. */
@@ -22,7 +24,7 @@ export interface Memo extends EarlierJobStats {
 }
 
 const MEMO_PATTERN =
-  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?(?: jobsPerCall=([1-9]\d*))?(?: ofOneJob=(\d+))?$/;
+  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?(?: peak=(\d+),(\d+\.\d+),(\d+))?(?: second=(\d+),(\d+\.\d+))?(?: jobsPerCall=([1-9]\d*))?(?: ofOneJob=(\d+))?(?: alone=(\d+))?$/;
 const QUEUE_ORDER = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
 
 /** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
@@ -35,6 +37,7 @@ export function toMemo(memo: Memo): string {
   if (second) text += ` second=${Math.floor(second.ms)},${second.requests.toFixed(2)}`;
   if (memo.jobsPerCall) text += ` jobsPerCall=${memo.jobsPerCall}`;
   if (memo.ofOneJob) text += ` ofOneJob=${memo.ofOneJob}`;
+  if (memo.callsAlone) text += ` alone=${memo.callsAlone}`;
   return text;
 }
 
@@ -56,6 +59,7 @@ export function fromMemo(memo = ""): Memo | undefined {
     ...(match[9] !== undefined && { second: { ms: Number(match[9]), requests: Number(match[10]) } }),
     ...(match[11] !== undefined && { jobsPerCall: Number(match[11]) }),
     ...(match[12] !== undefined && { ofOneJob: Number(match[12]) }),
+    ...(match[13] !== undefined && { callsAlone: Number(match[13]) }),
   };
 }
 

@@ -17,11 +17,12 @@ import { ConnectionUse } from "../../../src/loop/budget/connections/use.ts";
 const NOW = 100_000;
 
 /** By default, a queue fetches, has free slots and has long been empty. `expectedFor` has a time for each call. */
-function useOf({ rate, jobs = 0, expectedFor = [], running = 1, queues = 2, state, ...measured }) {
+function useOf({ rate, jobs = 0, expectedFor = [], running = 1, queues = 2, calls = 0, state, ...measured }) {
   const queue = {
     options: { settings: { rules: { rate } } },
     worker: { running, queues: Array(queues) },
     waiting: Array(jobs),
+    calls: { size: calls },
     freeSlots: 10,
     takesJobs: true,
     wasEmpty: true,
@@ -33,7 +34,11 @@ function useOf({ rate, jobs = 0, expectedFor = [], running = 1, queues = 2, stat
     ...state,
   };
   const aboutToFetch = new Map(expectedFor.map((ms) => [{}, NOW - ms]));
-  return Object.assign(new ConnectionUse(queue, 1), { aboutToFetch }, measured);
+  return Object.assign(
+    new ConnectionUse(queue, 5, { earlier: { requestsPerJob: 1 }, callsAlone: 0 }),
+    { aboutToFetch },
+    measured,
+  );
 }
 
 /** Returns a pool, and the queue in question. That one has started a job last, unless it `isOldest`. */
@@ -46,6 +51,8 @@ function poolOf(own, others, limit = 5) {
 
 const rate = { jobs: 2, perMs: 1_000 };
 const QUICK = { isMeasured: true, requestMs: 50, slowestMs: 50 };
+const NEW = { learned: { callsAlone: 0 } };
+const FANS_OUT = { learned: { earlier: {}, callsAlone: 1 } };
 const BETWEEN_JOBS = { activeAt: NOW - 1_999 };
 
 test.each([
@@ -92,6 +99,7 @@ test.each([
   ["for the next claim of a backlog", { rate, state: { lastClaim: "empty" } }, true],
   ["not if no claim is due", { rate }, false],
   ["not during a claim", { rate, state: { pollAt: NOW, isClaiming: true } }, false],
+  ["not beside a call that fans out", { ...FANS_OUT, jobs: 1, calls: 1 }, false],
 ])("a queue wants a connection: %s", (_, own, wants) => {
   expect(wantsConnection(useOf(own), NOW)).toBe(wants);
 });
@@ -121,6 +129,12 @@ test.each([
   ["or they have one", { openRequests: 1 }, [{ ...BETWEEN_JOBS, openRequests: 1 }], 3],
   ["or they need none", { openRequests: 1 }, [{ ...BETWEEN_JOBS, makesRequests: false }], 4],
   ["or they have rested for two seconds", { openRequests: 1 }, [{ activeAt: NOW - 2_000 }], 4],
+  ["one of a queue that fans out", FANS_OUT, [], 1],
+  ["and none beside it", { ...FANS_OUT, calls: 1 }, [], 0],
+  ["one of a new queue", NEW, [], 1],
+  ["and none beside it for 250 ms", { ...NEW, calls: 1, activeAt: NOW - 249 }, [], 0],
+  ["but afterwards", { ...NEW, calls: 1, activeAt: NOW - 250 }, [], 5],
+  ["or once it is measured", { ...NEW, isMeasured: true }, [], 5],
 ])("calls that may start: %s", (_, own, others, calls) => {
   expect(callsToStart(...poolOf(own, others), NOW)).toBe(calls);
 });

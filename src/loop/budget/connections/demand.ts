@@ -21,6 +21,18 @@ export function callsThatFit(use: ConnectionUse, connections: number, now: numbe
   return Math.max(0, served + forLate - use.openRequests - use.queuedRequests - coming);
 }
 
+/**
+ * Returns the most calls that may run at once. Two calls that fan out beyond the connections would wait for
+ * each other's requests, while their clients' timeouts run.
+ */
+export function maxCallsAtOnce({ queue, learned, isMeasured, activeAt }: ConnectionUse, now: number): number {
+  if (learned.callsAlone > 0) return 1;
+  if (learned.earlier !== undefined || isMeasured) return Infinity;
+  // A new queue's first call shows whether they fan out. Nobody waits for a slow request or a long pause.
+  const { size } = queue.calls;
+  return size === 0 || (size === 1 && now < activeAt + TARGET_BATCH_MS) ? 1 : Infinity;
+}
+
 /** Returns how many connections the queue has or is about to use. Other queues cannot plan with those. */
 export function connectionsTaken(use: ConnectionUse, now: number): number {
   if (use.makesRequests === false) return use.openRequests;
@@ -34,6 +46,7 @@ export function connectionsTaken(use: ConnectionUse, now: number): number {
 export function wantsConnection(use: ConnectionUse, now: number): boolean {
   const { queue } = use;
   if (use.makesRequests === false || !queue.takesJobs || queue.freeSlots === 0) return false;
+  if (use.learned.callsAlone > 0 && queue.calls.size > 0) return false;
   // It has claimed jobs that wait to start.
   if (queue.waiting.length > 0) return !queue.isFillingBatch(now);
   if (queue.isClaiming) return false;

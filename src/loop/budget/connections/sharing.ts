@@ -11,7 +11,7 @@
 import { TARGET_BATCH_MS } from "../../prefetch.ts";
 import { NEVER } from "../../times.ts";
 import type { DrainKind } from "../planning.ts";
-import { callsThatFit, connectionsTaken, wantsConnection } from "./demand.ts";
+import { callsThatFit, connectionsTaken, maxCallsAtOnce, wantsConnection } from "./demand.ts";
 import { expectsMoreJobs, hasWaitedAtBroker, waitsBeforeClaim, winsTie } from "./rates.ts";
 import type { ConnectionUse } from "./use.ts";
 
@@ -33,7 +33,8 @@ export interface ConnectionPool {
 /** Returns how many more calls of a queue may start now. */
 export function callsToStart(pool: ConnectionPool, own: ConnectionUse, now: number): number {
   if (own.makesRequests === false) return Infinity;
-  return callsThatFit(own, connectionsFor(pool, own, now), now);
+  const room = Math.max(0, maxCallsAtOnce(own, now) - own.queue.calls.size);
+  return Math.min(room, callsThatFit(own, connectionsFor(pool, own, now), now));
 }
 
 /** Returns the most slots that a claim should fill. */

@@ -8,6 +8,7 @@ import type { HandlerCall } from "../../held_work.ts";
 import { movingAverage } from "../../prefetch.ts";
 import type { QueueState } from "../../queue_state.ts";
 import { AT_ONCE } from "../../times.ts";
+import type { JobCosts } from "../job_costs.ts";
 
 /** The weight of the newest request in the averages. It is low, because a job may mix quick and slow ones. */
 const SMOOTHING = 0.1;
@@ -15,6 +16,11 @@ const SMOOTHING = 0.1;
 const NEGLIGIBLE_REQUESTS = 0.05;
 /** A call that goes on after this many responses is polling or paging, so its next ones will be alike. */
 const RESPONSES_TO_MEASURE = 4;
+/** After a fan-out, calls run one at a time until this many in a row have had none. */
+const CALLS_TO_FORGET_FAN_OUT = 8;
+
+/** The figures of a queue that outlast a drain. */
+export type Learned = Pick<JobCosts, "earlier" | "callsAlone">;
 
 export class ConnectionUse {
   readonly queue: QueueState;
@@ -37,12 +43,17 @@ export class ConnectionUse {
   slowestMs: number | undefined;
   /** The most requests that one call has had in flight. */
   maxParallel = 0;
+  readonly learned: Learned;
+  readonly #limit: number;
   /** The requests of each call. Those to the broker need no connection, and do not count. */
   readonly #requests = new WeakMap<HandlerCall, { made: number; inFlight: number }>();
 
-  /** @param perJob The requests of a job in an earlier drain. */
-  constructor(queue: QueueState, perJob: number | undefined) {
+  /** @param limit The number of connections for handlers. */
+  constructor(queue: QueueState, limit: number, learned: Learned) {
+    const perJob = learned.earlier?.requestsPerJob;
     this.queue = queue;
+    this.#limit = limit;
+    this.learned = learned;
     this.requestsPerCall = perJob;
     this.makesRequests = perJob === undefined ? undefined : perJob > 0;
   }
@@ -58,6 +69,8 @@ export class ConnectionUse {
     this.#requests.set(call, { made: made + 1, inFlight: inFlight + 1 });
     this.isMeasured ||= made - inFlight >= RESPONSES_TO_MEASURE;
     this.maxParallel = Math.max(this.maxParallel, inFlight + 1);
+    // The end of this call counts too.
+    if (inFlight >= this.#limit) this.learned.callsAlone = CALLS_TO_FORGET_FAN_OUT + 1;
     this.#stopExpecting(call, now);
   }
 
@@ -78,6 +91,7 @@ export class ConnectionUse {
 
   onHandlerEnd(call: HandlerCall, now: number): void {
     this.isMeasured = true;
+    this.learned.callsAlone = Math.max(0, this.learned.callsAlone - 1);
     // An expected request that never came has taken no time.
     if (this.#stopExpecting(call, now)) this.requestMs &&= movingAverage(this.requestMs, 0, SMOOTHING);
     this.requestsPerCall = movingAverage(this.requestsPerCall, this.#requestsOf(call));
