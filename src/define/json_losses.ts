@@ -128,7 +128,3 @@ function instanceName(value: object): string {
 function lossOf(kind: string, cure = "Use plain data"): Loss {
   return { kind, cure, keys: [] };
 }
-
-export function checkJsonBody(body: unknown, _json: string): string | undefined {
-  return jsonLossIn("The body", body)?.message;
-}

@@ -26,7 +26,13 @@ import type { HandlerOptions } from "./options.ts";
 import type { Exact, HandlerReturn, Returning, SomeResult } from "./result_type.ts";
 import type { Run } from "./run.ts";
 import type { StepResult } from "./step_result.ts";
-import { type RunsWorkflows, resolveWorkflow, type Workflow, type WorkflowOptions } from "./workflow.ts";
+import {
+  assertWindowCounts,
+  type RunsWorkflows,
+  resolveWorkflow,
+  type Workflow,
+  type WorkflowOptions,
+} from "./workflow.ts";
 
 /**
  * Runs one job. If it returns, the job is done. If it throws, the job is retried, unless it throws a
@@ -226,12 +232,15 @@ export function queue<Body, Input>(
     purpose,
   );
   const ref: QueueRef<Input> = { name, codec, schema: options.body, dedupeWindowMs };
+  const hasOwnWindow = (options.dedupeWindow ?? options.dedupeWindowMs) !== undefined;
   let lastNeedsKey = false;
   const handled = <Result>(
     callback: QueueHandler["callback"],
     options: HandlerOptionsInput,
     workflow?: Workflow,
   ) => {
+    const inMs = inMilliseconds(options, HANDLER_DURATIONS, purpose) as HandlerOptions;
+    if (workflow && hasOwnWindow) assertWindowCounts(dedupeWindowMs, inMs, purpose);
     noteHandler(definition, workflow !== undefined);
     const needsKey = needsKeys(options);
     const own: QueueRef<Input> = { ...ref, needsKey: () => needsKey };
@@ -241,7 +250,7 @@ export function queue<Body, Input>(
       ...(workflow && { workflow }),
       queue: definition as QueueDefinition,
       callback,
-      options: inMilliseconds(options, HANDLER_DURATIONS, purpose) as HandlerOptions,
+      options: inMs,
     }) as HandledQueue<Input, Result>;
   };
   const definition: QueueDefinition<Body, Input> = {

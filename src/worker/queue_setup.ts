@@ -142,10 +142,7 @@ export function contextOf(
     options,
     isBatch: handler.callback.kind === "batch",
     isWorkflow: handler.workflow !== undefined,
-    // The jobs of `onFailure` cannot have a key.
-    expectsKeys:
-      options.expectsKeys === true &&
-      !appQueues.some((one) => one.options.onFailure?.name === handler.queue.name),
+    expectsKeys: false,
     // A function would go on inside the `around` of an earlier delivery.
     functionOwner:
       deps.around && !LASTING_AROUNDS.has(deps.around) ? undefined : budget ? deps.functionOwner : state,

@@ -23,6 +23,7 @@ import type { Platform } from "../platform.ts";
 import { plainError } from "../util/plain_error.ts";
 import { type PromiseUse, watchUse } from "../util/watched_promise.ts";
 import type { StepWork } from "./attempts.ts";
+import { lostWrite } from "./changed_variables.ts";
 import { hashOfCode } from "./code_hash.ts";
 import { type Call, isValueLost, type Journal, type ScriptLine } from "./journal/journal.ts";
 import type { OutboxJob } from "./outbox.ts";
@@ -98,6 +99,8 @@ export class Replay implements FunctionState {
   readonly losers = new Map<Call, number>();
   /** The values that could not be stored. Their undos can run only in this delivery. */
   readonly unstored = new Map<Call, unknown>();
+  /** The open steps that have run beside this function, so that it has their writes to its variables. */
+  readonly begunSteps = new Set<Call>();
   /** The names that parallel branches have called. Timing has decided how their calls are counted. */
   readonly unordered = new Set<string>();
   /** True while the function repeats what it has done before. */
@@ -257,6 +260,13 @@ export class Replay implements FunctionState {
    */
   async deliver(call: Call, isRepeat: boolean): Promise<void> {
     const made = this.#made.get(call) as MadeCall;
+    const skipped = this.begunSteps.delete(call) ? undefined : made.step;
+    const lost = skipped && lostWrite(this.#host.workflow.fn, skipped.work, call.name);
+    if (lost) {
+      this.blocked = lost;
+      this.blockedAt = call;
+      return;
+    }
     const { value, error, failure } = call.outcome as CallOutcome;
     made.place = this.#position++;
     this.#now = Math.max(this.#now, call.outcome?.at ?? 0);

@@ -8,7 +8,7 @@
 import type { Enqueued, JobState } from "../../broker.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../../define/enqueue_options.ts";
 import { jsonOf, MAX_REPEATED_IN_BODY } from "../../define/json.ts";
-import { checkJsonBody } from "../../define/json_losses.ts";
+import { jsonLossIn } from "../../define/json_losses.ts";
 import type { Exact, JobResult, Returning } from "../../define/result_type.ts";
 import type { SignalName } from "../../define/wait_options.ts";
 import type { JobFailure } from "../../errors.ts";
@@ -406,8 +406,8 @@ function absent(error: unknown): undefined {
 
 function checkedJson(what: string, value: unknown): string {
   const json = jsonOf(what, value, MAX_REPEATED_IN_BODY) as string;
-  const warning = checkJsonBody(value, json);
-  if (warning) console.warn(warning);
+  const loss = jsonLossIn(what, value);
+  if (loss !== undefined) throw loss;
   return json;
 }
 
