@@ -45,6 +45,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "rate",
   "limits",
   "keys",
+  "keyedIds",
   "unique",
   "save",
   "keepDone",

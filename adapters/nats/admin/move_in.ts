@@ -5,14 +5,14 @@
  */
 
 import { MEMBER_HEADER, type MovedBatch, type MovedJob } from "../../../src/broker.ts";
-import { allEnded, byteLength, hashOf } from "../../kit/core.ts";
+import { allEnded, byteLength, hashOf, isOtherKey, withoutTakenId } from "../../kit/core.ts";
 import { levelOf } from "../../kit/levels.ts";
 import { publishMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { type MoveDestination, withFailures } from "../delivery/destination.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";
-import { windowToKeep, withKeptWindow } from "../ids/kept_ids.ts";
-import type { Refusal } from "../ids/taken_ids.ts";
+import type { Refusal } from "../ids/holders.ts";
+import { mayKeepId, windowToKeep, withKeptWindow } from "../ids/kept_ids.ts";
 import { asciiJson, HEADER, type HeaderList, ownHeaders, toNats } from "../messages/envelope.ts";
 import { locationOf, newUid } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
@@ -44,7 +44,7 @@ export async function moveIn(
       // A reminder moves also where it can get no record, however long its delay is.
       job: { ...moved, saved: undefined, delayMs: moved.dueAt === undefined ? 0 : 1 },
       name: `${id}/${at}`,
-      dedupeWindowMs: options.keepIds ? windowMs : undefined,
+      dedupeWindowMs: mayKeepId(options, moved) ? windowMs : undefined,
     }),
   );
   const hasState = await intake.ensureStreams(api, arrivals);
@@ -81,7 +81,16 @@ export async function moveIn(
   });
   await allEnded(arriving);
   await allEnded<unknown>(jobs.map(({ key }) => key !== undefined && turns.advance(api, { key })));
-  return arrivals.filter((one) => refused.get(one) !== "duplicate").length;
+  const counting = arrivals.map((one, at) => {
+    const refusal = refused.get(one);
+    if (refusal === undefined || refusal === "repeat") return 1;
+    if (!isOtherKey(refusal.key, one.job.key)) return 0;
+    // Its old queue deletes it, so it arrives as a follow-up would.
+    const { dueAt: _, ...moved } = one.moved;
+    const standIn = { ...moved, ...withoutTakenId({ ...moved, delayMs: 0 }) };
+    return moveIn(tracking, api, { id: `${id}-${at}`, jobs: [standIn] }, moverWindowMs);
+  });
+  return (await allEnded(counting)).reduce((sum, count) => sum + count, 0);
 }
 
 /** Returns the jobs whose kept id is taken. A dead letter takes no id, and a group needs all its members. */
@@ -102,8 +111,10 @@ async function refusedArrivals(
     .filter((one) => !refused.has(one))
     .map(async (one) => {
       const { id } = one.job;
-      if (byId.get(id)?.[0] !== one || (await results.keepId(api, await results.entriesOf(api, id))))
-        refused.set(one, (await takenIds.isRepeat(api, one)) ? "repeat" : "duplicate");
+      const first = byId.get(id)?.[0] as Arrival;
+      const done = await results.holderAmong(api, await results.entriesOf(api, id));
+      const holder = done ?? (first === one ? undefined : first.job);
+      if (holder) refused.set(one, (await takenIds.isRepeat(api, one)) ? "repeat" : holder);
     });
   await allEnded(checking);
   return refused;

@@ -1,5 +1,6 @@
 /**
- * `keepIds`: a job with an id has a record, and its id stays taken for a window after its end.
+ * Kept ids: a job with an id has a record, and its id stays taken for a window after its end. That applies to
+ * all such jobs with `keepIds`, and always to those with a key, which their id must remember.
  *
  * The job's producer decides that, and ends the job's uid with the window. All releases copy a uid
  * to each later message, so a worker needs no option. An ack leaves a note (see `tracking/results.ts`), and a
@@ -7,10 +8,11 @@
  *
  * @module
  */
+import type { NewJob } from "../../../src/broker.ts";
 import { SEED_HEADER } from "../../kit/core.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";
 import type { ResolvedNatsOptions } from "../options.ts";
-import { MAX_WINDOW_MS } from "../streams/dedupe_window.ts";
+import { MAX_WINDOW_MS } from "../streams/config.ts";
 
 const BEFORE_WINDOW = "--";
 
@@ -18,7 +20,7 @@ export const IDS_NOT_KEPT =
   "A job has an id, but NATS can forget it while the job waits, or in a restart. A duplicate then runs too. Add ?keepIds=true to the NATS URL, or pass keepIds: true to NatsBroker. To accept such duplicates, set it to false";
 
 /**
- * True if `keepIds` applies to a new job. Eddy's own ids are not kept: a schedule's occurrence comes without
+ * True if a new job's id can be kept. Eddy's own ids are not kept: a schedule's occurrence comes without
  * a window, and a workflow names a job after its seed.
  */
 export function hasIdToKeep({ job, dedupeWindowMs }: OutgoingJob): boolean {
@@ -26,8 +28,13 @@ export function hasIdToKeep({ job, dedupeWindowMs }: OutgoingJob): boolean {
 }
 
 /** Returns the window of a new job that keeps its id, or else undefined. */
-export function windowToKeep({ keepIds }: ResolvedNatsOptions, one: OutgoingJob): number | undefined {
-  return keepIds && hasIdToKeep(one) ? one.dedupeWindowMs : undefined;
+export function windowToKeep(options: ResolvedNatsOptions, one: OutgoingJob): number | undefined {
+  return mayKeepId(options, one.job) && hasIdToKeep(one) ? one.dedupeWindowMs : undefined;
+}
+
+/** False if the job's id is left to the server's memory. */
+export function mayKeepId({ keepIds }: ResolvedNatsOptions, { key }: Pick<NewJob, "key">): boolean {
+  return keepIds || key !== undefined;
 }
 
 export function withKeptWindow(uid: string, windowMs: number | undefined): string {

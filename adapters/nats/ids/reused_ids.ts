@@ -9,16 +9,21 @@
 import { getMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";
-import { messageIdOfJob } from "../messages/envelope.ts";
+import { messageIdOfJob, readEnvelope } from "../messages/envelope.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { Sender } from "../tracking/outbox.ts";
 import { isTracked, type JobRecord, jobRecordKey, trailOf } from "../tracking/record.ts";
 import type { JobEntry, JobRecords } from "../tracking/record_store.ts";
 import { readFreed, skipRecords } from "./freed_ids.ts";
-import type { Refusal, TakenIds } from "./taken_ids.ts";
+import type { Refusal } from "./holders.ts";
+import type { TakenIds } from "./taken_ids.ts";
 
 type NamedJob = OutgoingJob & { readonly uid: string; readonly sender?: Sender };
 export type IdCheck = Refusal | { readonly freedId: string };
+
+export function isRefusal(idCheck: IdCheck): idCheck is Refusal {
+  return idCheck === "repeat" || !("freedId" in idCheck);
+}
 
 export function freesIdAtEnd({ job, dedupeWindowMs }: OutgoingJob): boolean {
   return dedupeWindowMs === 0 && job.dedupe && !job.unique && !job.replacesDone;
@@ -51,7 +56,7 @@ export class ReusedIds {
     )) {
       for (const entry of page.filter(({ value }) => isTracked(value))) {
         if (entry.value.uid === uid) return "repeat";
-        if (await this.#takenIds.keeperOf(api, entry)) return "duplicate";
+        if (await this.#takenIds.keeperOf(api, entry)) return entry.value;
         ended.push(entry);
       }
     }
@@ -68,11 +73,13 @@ export class ReusedIds {
    * job that has ended without a record.
    */
   async checkAgain(api: JetStreamApi, one: NamedJob, sequence: number): Promise<IdCheck> {
-    if (await getMessage(api, this.#queue.names.jobs, { seq: sequence })) return "duplicate";
+    const stored = await getMessage(api, this.#queue.names.jobs, { seq: sequence });
+    if (stored !== undefined) return readEnvelope(stored.headers);
     const again = await this.check(api, one);
-    if (typeof again === "string") return again;
-    // Otherwise another job has come and ended during this enqueue.
-    return again.freedId === one.freedId ? { freedId: `after:${sequence}:${one.job.id}` } : "duplicate";
+    if (isRefusal(again)) return again;
+    if (again.freedId === one.freedId) return { freedId: `after:${sequence}:${one.job.id}` };
+    // Another job has come and ended during this enqueue.
+    return this.#takenIds.holderAt(api, one, sequence);
   }
 
   #lastSequence({ value }: JobEntry): number {

@@ -16,13 +16,11 @@ import { toToken } from "../streams/names.ts";
 import { hasEnded, isTracked, JOB, type JobRecord, jobRecordKey, trailOf } from "../tracking/record.ts";
 import type { JobEntry, JobRecords } from "../tracking/record_store.ts";
 import { freedMessageId, freeIds } from "./freed_ids.ts";
+import type { Holder, Refusal } from "./holders.ts";
 import { hasKeptId, keptIdMs } from "./kept_ids.ts";
 
 /** Older servers read the whole stream to find a subject with a wildcard. */
 const SUBJECT_TREE_VERSION = "2.10.10";
-
-/** Why a job is not stored. A `repeat` was stored by an earlier copy of its request. */
-export type Refusal = "duplicate" | "repeat";
 
 export class TakenIds {
   readonly #queue: NatsQueueState;
@@ -46,7 +44,7 @@ export class TakenIds {
     return this.#known.hasRecords;
   }
 
-  /** Call before an enqueue with `unique`, `keepIds` or a window of 0. The server may forget such ids. */
+  /** Call before an enqueue with `unique`, a kept id or a window of 0. The server may forget such ids. */
   expectRecords({ session }: JetStreamApi): void {
     this.#known = { session, at: this.#queue.now(), hasRecords: true };
   }
@@ -77,9 +75,7 @@ export class TakenIds {
     }
     const refused = new Map<T, Refusal>();
     const checking = asked.map(async (one) => {
-      const refusal = one.job.replacesDone
-        ? (await this.#hasLiveJob(api, one)) && "duplicate"
-        : await this.#refusalOf(api, one);
+      const refusal = await (one.job.replacesDone ? this.#liveJob(api, one) : this.#refusalOf(api, one));
       if (refusal) refused.set(one, refusal);
     });
     await Promise.all(checking);
@@ -93,6 +89,21 @@ export class TakenIds {
     return false;
   }
 
+  /** Returns the job whose message, which has this sequence, has made the server keep another one out. */
+  async holderAt(api: JetStreamApi, { job }: OutgoingJob, sequence: number): Promise<Holder> {
+    if (job.key === undefined) return {};
+    const { names, store } = this.#queue;
+    const stored = await getMessage(api, names.jobs, { seq: sequence });
+    if (stored !== undefined) return readEnvelope(stored.headers);
+    // A job with a key has a record before it leaves its first message. The record may name only later ones.
+    await store.catchUp(api);
+    const entries = await store.readAll<JobRecord>(api, jobRecordKey({ id: job.id, uid: "*" }));
+    const later = entries
+      .flatMap(({ value }) => trailOf(value).map((location) => ({ ...location, key: value.key })))
+      .filter((one) => one.stream === names.jobs && one.sequence >= sequence);
+    return later.sort((a, b) => a.sequence - b.sequence)[0] ?? {};
+  }
+
   /**
    * Frees the id for a job with `replacesDone`, which the server has kept out for the message with this
    * sequence. Returns false if that message's job lives. All callers get the same next message id.
@@ -101,7 +112,7 @@ export class TakenIds {
     const { names, store } = this.#queue;
     const stored = await getMessage(api, names.jobs, { seq: sequence });
     const entry = stored && (await store.read<JobRecord>(api, jobRecordKey(identifyStored(names, stored))));
-    if ((stored && !(entry && hasEnded(entry.value))) || (await this.#hasLiveJob(api, one))) return false;
+    if ((stored && !(entry && hasEnded(entry.value))) || (await this.#liveJob(api, one))) return false;
     await freeIds(this.#queue, api, [{ id: one.job.id, messages: [{ stream: names.jobs, sequence }] }]);
     return true;
   }
@@ -127,19 +138,19 @@ export class TakenIds {
   }
 
   /** The job's own record counts once it has left its first message, so that a repeat adds nothing. */
-  async #hasLiveJob(api: JetStreamApi, { job, uid }: OutgoingJob): Promise<boolean> {
+  async #liveJob(api: JetStreamApi, { job, uid }: OutgoingJob): Promise<Holder | undefined> {
     for (const entry of await this.#records.withId(api, job.id)) {
       const { key, revision, value } = entry;
       if (value.uid === uid) {
-        if (value.turn > 0 || hasEnded(value)) return true;
+        if (value.turn > 0 || hasEnded(value)) return value;
       } else if (hasEnded(value)) await this.#records.finish(api, entry);
       else if (isTracked(value)) {
-        if (!(await this.#records.lacksMessage(api, value))) return true;
+        if (!(await this.#records.lacksMessage(api, value))) return value;
         const later = await this.#queue.store.read<JobRecord>(api, key);
-        if (later?.revision !== revision || (await this.#isInDoubt(api, later))) return true;
+        if (later?.revision !== revision || (await this.#isInDoubt(api, later))) return value;
       }
     }
-    return false;
+    return undefined;
   }
 
   async #refusalOf(api: JetStreamApi, { job, name }: OutgoingJob): Promise<Refusal | undefined> {
@@ -153,7 +164,7 @@ export class TakenIds {
         // The job still has its first message, so its enqueue may have stopped halfway. A job with a kept id
         // is not published again, because the server may have forgotten that id.
         if (keeper.request === name && !hasKeptId(entry.value.uid)) return undefined;
-        return isUidOf(entry.value.uid, name) ? "repeat" : "duplicate";
+        return isUidOf(entry.value.uid, name) ? "repeat" : entry.value;
       }
     }
     return undefined;

@@ -5,13 +5,16 @@
  * listed job that waits keeps out another, and only a listed job replaces one. A worker writes no note, because
  * its claim shows in the record. A producer that dies between its steps causes an extra job at most.
  *
+ * A job that loses that race to another key's job is cancelled. Its record says why, so that a repeat of its
+ * request gets the same answer.
+ *
  * A note drops dead letters. A redrive lists its job again before the copy, and anyone may repeat both.
  *
  * @module
  */
 
 import type { NewJob } from "../../../src/broker.ts";
-import { allEnded } from "../../kit/core.ts";
+import { allEnded, isOtherKey } from "../../kit/core.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { Identity } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
@@ -19,11 +22,12 @@ import { CombinedChanges } from "../state/combined.ts";
 import { toToken } from "../streams/names.ts";
 import { cancelled, hasEnded, type JobRecord, jobRecordKey } from "../tracking/record.ts";
 import type { JobEntry, JobRecords } from "../tracking/record_store.ts";
+import type { Holder } from "./holders.ts";
 
 /** The first token of a note's key. */
 export const UNIQUE = "unique";
 
-interface ListedJob {
+interface ListedJob extends Holder {
   readonly uid: string;
   /** The sequence of its first message, which says which job is the latest. */
   readonly sequence: number;
@@ -37,13 +41,13 @@ interface NamedJob {
 }
 
 /** A `first` job has no note yet, so its id may belong to a job without `unique`. */
-export type UniqueOutlook = "first" | "next" | "duplicate" | "replaced";
+export type UniqueOutlook = "first" | "next" | "replaced" | Holder;
 
 export class UniqueIds {
   readonly #queue: NatsQueueState;
   readonly #records: JobRecords;
   readonly #arrivals = new CombinedChanges<ListedJob[]>();
-  readonly #keptOut = new WeakSet<ListedJob>();
+  readonly #keptOut = new WeakMap<ListedJob, Holder>();
 
   constructor(queue: NatsQueueState, records: JobRecords) {
     this.#queue = queue;
@@ -61,26 +65,35 @@ export class UniqueIds {
       ({ job }) => job.id,
     );
     const sifting = [...byId].map(async ([id, own]) => {
-      for (const one of own) outlooks.set(one, one.job.unique === "latest" ? "replaced" : "duplicate");
-      const latest = own.findLast(({ job }) => job.unique === "latest");
-      const chosen = latest ?? (own[0] as Job);
-      const listed = await this.#note(api, id);
-      const mayYield = latest === undefined && !listed.some(({ uid }) => uid === chosen.uid);
-      if (mayYield && (await this.#unfinished(api, id, listed)).some(({ value }) => isWaiting(value))) return;
-      outlooks.set(chosen, listed.length === 0 ? "first" : "next");
+      const [listed, keptOutBy] = await Promise.all([
+        this.#note(api, id),
+        Promise.all(own.map((one) => this.#keptOutBy(api, one))),
+      ]);
+      const mayYield = own.some(({ job }) => job.unique === "untilStarted" || job.key !== undefined);
+      const unfinished = mayYield ? await this.#unfinished(api, id, listed) : [];
+      const waiting = unfinished.map(({ value }) => value).filter(isWaiting);
+      let chosen: Job | undefined;
+      for (const [at, one] of own.entries()) {
+        const isRepeat = listed.some(({ uid }) => uid === one.uid);
+        const holder = keptOutBy[at] ?? holderAmong(chosen ? [chosen.job] : isRepeat ? [] : waiting, one.job);
+        outlooks.set(one, holder ?? (listed.length === 0 ? "first" : "next"));
+        if (holder !== undefined) continue;
+        if (chosen !== undefined) outlooks.set(chosen, "replaced");
+        chosen = one;
+      }
     });
     await allEnded(sifting);
     return outlooks;
   }
 
-  /** Lists a stored job, and cancels those that it replaces. Returns false if it has yielded to another. */
-  async add(api: JetStreamApi, id: string, job: ListedJob): Promise<boolean> {
+  /** Lists a stored job, and cancels those that it replaces. Returns the job that it has yielded to. */
+  async add(api: JetStreamApi, id: string, job: ListedJob): Promise<Holder | undefined> {
     await this.#arrivals.add(
       id,
       (others = []) => [...others, job],
       async (all) => this.#list(api, id, (await all([])) ?? []),
     );
-    return !this.#keptOut.has(job);
+    return this.#keptOut.get(job);
   }
 
   /** Lists a job that has moved in, or a dead letter that returns. Any later job can replace it. */
@@ -104,31 +117,52 @@ export class UniqueIds {
   async #list(api: JetStreamApi, id: string, arrivals: readonly ListedJob[]): Promise<void> {
     const { store, name } = this.#queue;
     let waiting = new Map<string, JobEntry>();
+    const holders = new Map<ListedJob, Holder>();
     const note = await store.update<ListedJob[]>(api, noteKey(id), async (before = []) => {
       const entries = await this.#unfinished(api, id, [...before, ...arrivals]);
       waiting = new Map(entries.filter(({ value }) => isWaiting(value)).map((one) => [one.value.uid, one]));
+      holders.clear();
       const listed = before.filter(({ uid }) => entries.some(({ value }) => value.uid === uid));
       for (const job of arrivals) {
-        const yields =
-          job.unique === "untilStarted" && waiting.has(job.uid) && listed.some(({ uid }) => waiting.has(uid));
-        if (!yields && !listed.some(({ uid }) => uid === job.uid)) listed.push(job);
+        if (listed.some(({ uid }) => uid === job.uid)) continue;
+        const others = listed.flatMap(({ uid }) => waiting.get(uid)?.value ?? []);
+        const holder = waiting.has(job.uid) ? holderAmong(others, job) : undefined;
+        if (holder === undefined) listed.push(job);
+        else holders.set(job, holder);
       }
       return listed;
     });
     const listed = note?.value ?? [];
-    const [own, latest] = [latestOf(arrivals), latestOf([...arrivals, ...listed])];
-    const replaced = own > 0 ? listed.filter(({ sequence }) => sequence < latest) : [];
-    const unlisted = arrivals.filter((job) => !listed.some(({ uid }) => uid === job.uid));
-    for (const job of unlisted) this.#keptOut.add(job);
-    const cancelling = [...replaced, ...unlisted].map((job) => {
+    const accepted = arrivals.filter((job) => !holders.has(job));
+    const cancelIfWaiting = ({ uid }: ListedJob, cancel: (record: JobRecord) => JobRecord) => {
+      const entry = waiting.get(uid);
+      return (
+        entry && this.#records.change(api, entry, (record) => (isWaiting(record) ? cancel(record) : record))
+      );
+    };
+    const replacing = listed.map((job) => {
+      const older = waiting.get(job.uid)?.value ?? job;
+      const own = latestOf(accepted, older);
+      if (own === 0 || job.sequence >= Math.max(own, latestOf(listed, older))) return undefined;
       // A job that has begun since a later one's enqueue was not replaced by that one.
-      const mayHaveBegun = job.sequence < own || unlisted.includes(job);
-      const cancel = (record: JobRecord): JobRecord =>
-        isWaiting(record) && (mayHaveBegun || !record.holder) ? cancelled(record, name) : record;
-      const entry = waiting.get(job.uid);
-      return entry && this.#records.change(api, entry, cancel);
+      return cancelIfWaiting(job, (record) =>
+        job.sequence < own || !record.holder ? cancelled(record, name) : record,
+      );
     });
-    await allEnded(cancelling);
+    const yielding = [...holders].map(([job, holder]) => {
+      this.#keptOut.set(job, holder);
+      const keptOutBy = isOtherKey(holder.key, job.key) ? holder.key : undefined;
+      return cancelIfWaiting(job, (record) => ({ ...cancelled(record, name), keptOutBy }));
+    });
+    await allEnded([...replacing, ...yielding]);
+  }
+
+  /** Returns the job of another key to which an earlier copy of the request has yielded. */
+  async #keptOutBy(api: JetStreamApi, { job, uid }: NamedJob): Promise<Holder | undefined> {
+    if (job.key === undefined) return undefined;
+    const key = (await this.#queue.store.read<JobRecord>(api, jobRecordKey({ ...job, uid })))?.value
+      .keptOutBy;
+    return key === undefined ? undefined : { key };
   }
 
   async #note(api: JetStreamApi, id: string): Promise<ListedJob[]> {
@@ -155,9 +189,17 @@ function isWaiting({ state }: JobRecord): boolean {
   return state === "ready" || state === "delayed";
 }
 
-/** Returns the sequence of the last job that replaces others, or 0. */
-function latestOf(jobs: readonly ListedJob[]): number {
-  return Math.max(0, ...jobs.map(({ unique, sequence }) => (unique === "latest" ? sequence : 0)));
+/** Returns the waiting job that keeps out a new one. */
+function holderAmong(waiting: readonly Holder[], job: Pick<NewJob, "key" | "unique">): Holder | undefined {
+  if (job.unique === undefined) return undefined;
+  const ofOtherKey = waiting.find((holder) => isOtherKey(holder.key, job.key));
+  return ofOtherKey ?? (job.unique === "untilStarted" ? waiting[0] : undefined);
+}
+
+/** Returns the sequence of the last job that may replace this one, or 0. */
+function latestOf(jobs: readonly ListedJob[], older: Holder): number {
+  const replacing = jobs.filter((job) => job.unique === "latest" && !isOtherKey(older.key, job.key));
+  return Math.max(0, ...replacing.map(({ sequence }) => sequence));
 }
 
 function noteKey(id: string): string {

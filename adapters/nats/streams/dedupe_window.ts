@@ -10,12 +10,9 @@ import type { StreamConfig } from "nats.ws";
 import type { Enqueued, NewJob, QueueSettings } from "../../../src/broker.ts";
 import { BrokerRefusedError, InvalidOptionError } from "../../kit/core.ts";
 import { type JetStreamApi, JetStreamError } from "../connection/jetstream_api.ts";
+import { mayKeepId } from "../ids/kept_ids.ts";
 import type { NatsQueueState } from "../queue_state.ts";
-import { NS_PER_MS } from "./config.ts";
-
-/** The range of JetStream's `duplicate_window`, which is stored in nanoseconds with 63 bits. */
-export const MIN_WINDOW_MS = 100;
-export const MAX_WINDOW_MS = 9_000_000_000_000;
+import { MAX_WINDOW_MS, MIN_WINDOW_MS, NS_PER_MS } from "./config.ts";
 
 /** The default of `queue()`. A worker that has it may not know of its producers' longer window. */
 const DEFAULT_WINDOW_MS = 600_000;
@@ -101,8 +98,9 @@ export class DedupeWindow {
     const [results] = await Promise.all([enqueuing, this.#refresh(requestTimeoutMs).catch(() => {})]);
     const storedMs = queue.dedupeWindowMs;
     // A kept id has its own window, as long as its job's record lasts. See `freeIfPastWindow`.
-    if (queue.options.keepIds && storedMs <= DEFAULT_WINDOW_MS) return results;
-    if (storedMs < wantedMs && !queue.options.keepIds) {
+    const areKept = jobs.every((job) => !job.dedupe || mayKeepId(queue.options, job));
+    if (areKept && storedMs <= DEFAULT_WINDOW_MS) return results;
+    if (storedMs < wantedMs && !areKept) {
       const fix = "Give the queue's workers and producers the same dedupeWindow";
       this.#warn(storedMs, wantedMs, `A worker has lowered it, so a duplicate can run. ${fix}`);
     } else if (storedMs > wantedMs && results.some(({ duplicate }) => duplicate)) {

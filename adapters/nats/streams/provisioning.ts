@@ -32,20 +32,15 @@ import {
   jobsObjection,
   jobsStream,
   limitsWithin,
+  MAX_WINDOW_MS,
+  MIN_WINDOW_MS,
   missingSubjects,
   type NewStream,
   NO_LIMITS,
   streamObjection,
 } from "./config.ts";
 import { createStream, UnsafeSizeError } from "./create_stream.ts";
-import {
-  checkWindow,
-  DedupeWindow,
-  MAX_WINDOW_MS,
-  MIN_WINDOW_MS,
-  type OpenerRole,
-  streamWindowMs,
-} from "./dedupe_window.ts";
+import { checkWindow, DedupeWindow, type OpenerRole, streamWindowMs } from "./dedupe_window.ts";
 import { hiddenQueueWarning } from "./hidden_queue.ts";
 import { skipsJobs } from "./skipped_jobs.ts";
 
@@ -102,7 +97,9 @@ export class Provisioning {
     const api = new JetStreamApi(session, "open", settings.requestTimeoutMs);
     const memory = options.storage === "memory";
     const makes = settings.create !== false;
-    if (makes) this.#opened = settings;
+    // Only a worker lowers the window, also that of a stream which is created again.
+    const earlierMs = opener === "worker" ? 0 : (this.#opened?.dedupeWindowMs ?? 0);
+    if (makes) this.#opened = { ...settings, dedupeWindowMs: Math.max(windowMs, earlierMs) };
     const asking = [
       this.#stream(api, jobsStream(names, windowMs, options), makes, (config) =>
         jobsObjection(config, names, memory),

@@ -4,7 +4,15 @@
  * @module
  */
 import { AFTER_HEADER, type FollowUp, type NewGroup } from "../../../src/broker.ts";
-import { allEnded, fromSavedFollowUp, NO_MEMBERS, toSavedFollowUp, withHeader } from "../../kit/core.ts";
+import {
+  allEnded,
+  fromSavedFollowUp,
+  NO_MEMBERS,
+  toSavedFollowUp,
+  withHeader,
+  withoutTakenId,
+} from "../../kit/core.ts";
+import { messagesOfNew } from "../../kit/groups.ts";
 import type { SentMessage } from "../../kit/messages.ts";
 import { batched } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
@@ -30,6 +38,8 @@ interface Receiver {
   readonly mail: Mail;
   readonly groups: Groups;
 }
+
+type SentFollowUp = SentJob & { readonly sender: Receipt };
 
 export class Effects {
   readonly #peer: (queue: string) => Receiver;
@@ -131,19 +141,43 @@ export class Effects {
     await groups.send(api, { kind: "count", queue, id, generation: 0, event: "done" }, receipt);
   }
 
-  readonly #add = batched<SentJob, void>(async (api, queue, jobs) => {
-    const { intake } = this.#peer(queue);
+  readonly #add = batched<SentFollowUp, void>(async (api, queue, jobs) => {
+    const receiver = this.#peer(queue);
     try {
-      await intake.add(api, jobs);
+      await addFollowUps(receiver, api, jobs);
       return [];
     } catch (error) {
       if (!(error instanceof PartlyStoredError) || error.stored.size === 0) throw error;
       // The server drops these copies. The stored jobs get their records.
-      await intake.add(
+      await addFollowUps(
+        receiver,
         api,
         jobs.filter(({ name }) => error.stored.has(name)),
       );
       return jobs.map(({ name }) => (error.stored.has(name) ? undefined : error));
     }
   });
+}
+
+/** A follow-up has no caller to tell of a taken id. It becomes a dead letter, or else the log names it. */
+async function addFollowUps(
+  receiver: Receiver,
+  api: JetStreamApi,
+  jobs: readonly SentFollowUp[],
+): Promise<void> {
+  const { queue, intake, groups } = receiver;
+  const results = await intake.add(api, jobs);
+  const ofOtherKeys = jobs.filter((_, at) => results[at]?.isHeldByOtherKey);
+  const duplicates = jobs.filter((_, at) => results[at]?.duplicate && !results[at].isHeldByOtherKey);
+  const reporting = duplicates.map(async ({ job, sender }) => {
+    queue.link.warn(
+      `The follow-up job ${job.id} was not added to queue ${queue.name}: its id is taken`,
+      true,
+    );
+    for (const message of messagesOfNew(job, false)) await groups.send(api, message, sender);
+  });
+  await allEnded(reporting);
+  if (ofOtherKeys.length === 0) return;
+  const renamed = ofOtherKeys.map((one) => ({ ...one, job: withoutTakenId(one.job) }));
+  await addFollowUps(receiver, api, renamed);
 }

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { FollowUp, GroupQuery, StoredGroup } from "../../../src/broker.ts";
+import type { FollowUp, GroupQuery, NewJob, StoredGroup } from "../../../src/broker.ts";
+import { isOtherKey } from "../../kit/core.ts";
 import { applyMessages, type GroupMessage, type GroupRecord, storedGroupOf } from "../../kit/groups.ts";
 import { batched } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
@@ -12,7 +13,7 @@ import type { StateEntry } from "../state/store.ts";
 import { fromToken, toToken } from "../streams/names.ts";
 import { CountedOnce, type Receipt, type Receipts } from "./counted_once.ts";
 import { type CarryOut, type HasOutbox, withEffects, withoutEffects } from "./outbox.ts";
-import type { Results } from "./results.ts";
+import { keyAmong, type Results } from "./results.ts";
 import { withoutRevived } from "./revived.ts";
 
 /** The first token of a group's key. */
@@ -33,6 +34,8 @@ interface Arrival {
   readonly message: GroupMessage;
   readonly receipt: Receipt | undefined;
 }
+
+type CancelledJob = Pick<NewJob, "id" | "key">;
 
 /** The parts of another queue that a group needs. */
 type GroupPeer = (queue: string) => { readonly groups: Groups; readonly queue: NatsQueueState };
@@ -144,17 +147,19 @@ export class Groups {
       const messages = arrivals
         .filter(({ receipt }) => !receipt || fresh.delete(receipt.id))
         .map(({ message }) => message);
-      const cancelledIds: string[] = [];
+      const cancelledJobs: CancelledJob[] = [];
       const changed = messages.reduce<GroupState>(
-        (next, message) => applied(next, message, now, cancelledIds),
+        (next, message) => applied(next, message, now, cancelledJobs),
         {
           pendingKey,
           ...state,
           receipts,
         },
       );
-      for (const id of cancelledIds)
-        await this.#results.forget(api, await this.#results.entriesBesideWindow(api, id));
+      for (const { id, key } of cancelledJobs) {
+        const entries = await this.#results.entriesBesideWindow(api, id);
+        if (!isOtherKey(key, keyAmong(entries))) await this.#results.forget(api, entries);
+      }
       return changed;
     };
     const entry = await store.update(api, key, change, known);
@@ -176,9 +181,14 @@ export class Groups {
 /**
  * Applies a message to its group. All that follows from it goes into the outbox.
  *
- * @param cancelledIds receives the chosen id of a pending job of this queue, if that job is cancelled.
+ * @param cancelledJobs receives a pending job of this queue that has a chosen id, if it is cancelled.
  */
-function applied(state: GroupState, message: GroupMessage, now: number, cancelledIds: string[]): GroupState {
+function applied(
+  state: GroupState,
+  message: GroupMessage,
+  now: number,
+  cancelledJobs: CancelledJob[],
+): GroupState {
   let { group } = state;
   const jobs: FollowUp[] = [];
   const toGroups: GroupMessage[] = [];
@@ -192,7 +202,7 @@ function applied(state: GroupState, message: GroupMessage, now: number, cancelle
         group = undefined;
       },
       add: (job) => jobs.push(job),
-      forgetDone: (_, id) => cancelledIds.push(id),
+      forgetDone: (_, id, key) => cancelledJobs.push({ id, key }),
       forward: (next) => next !== message && toGroups.push(next) > 0,
     },
     [message],

@@ -61,6 +61,8 @@ export interface JobRecord extends HasOutbox, Pick<Identity, "key" | "unique"> {
   readonly missed?: { readonly turn: number; readonly count: number } | undefined;
   /** True if it was cancelled while it was held. Its worker then acks the message. */
   readonly wasHeld?: boolean | undefined;
+  /** The key of the job that held its id, if it was cancelled for that. See `ids/unique_ids.ts`. */
+  readonly keptOutBy?: string | undefined;
   readonly saved?: string | undefined;
   readonly signals?: readonly Signal[] | undefined;
   /** Hashes of the effects that have added signals. */

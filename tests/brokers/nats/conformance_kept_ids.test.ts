@@ -8,7 +8,9 @@ import { natsHarness } from "../conformance/harnesses.ts";
 import { NATS_LACKS, natsEngine } from "../conformance/nats_engine.ts";
 
 const { lastingIds: _, ...lacks } = NATS_LACKS;
-const others = cases.filter(({ needs }) => !needs?.includes("lastingIds")).map(({ name }) => name);
+const others = cases
+  .filter(({ needs }) => !needs?.includes("lastingIds") && !needs?.includes("keyedIds"))
+  .map(({ name }) => name);
 const leftOut = new Set(sized(others, []));
 
 describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) => {

@@ -128,3 +128,18 @@ test("a worker warns that it cannot lower the lease", async () => {
     expect.stringMatching(/lease of 60000 ms instead of 30000 ms.* eddy_normal --wait 30000ms/),
   ]);
 });
+
+test.each(["before", "after"])(
+  "a handle with the default window, opened %s, shortens no other",
+  async (when) => {
+    const [name, broker] = [nats.name(), nats.connect({ keepIds: false })];
+    const [bare, defined] = [DEFAULT, 60 * MINUTE].map((dedupeWindowMs) =>
+      broker.queue(name, { ...LONG, dedupeWindowMs }),
+    );
+    for (const handle of when === "before" ? [bare, defined] : [defined, bare]) await handle.open();
+    expect(await storedMs(name)).toBe(60 * MINUTE);
+    await nats.operator.api(`STREAM.DELETE.EDDY_JOBS_${name}`);
+    await defined.enqueue("request", [job("a", { dedupe: true })]);
+    expect(await storedMs(name)).toBe(60 * MINUTE);
+  },
+);
