@@ -13,6 +13,7 @@ import { assertAllFit, jobSize } from "../job/enqueue/new_jobs.ts";
 import { withHeader } from "../job/groups/headers.ts";
 import { withEntry } from "../job/list/entries.ts";
 import type { JobContext } from "../job/running/job_context.ts";
+import { assertNotOwnId } from "../job/running/own_id.ts";
 import type { Call } from "./journal/journal.ts";
 import { controlValue } from "./journal/signals.ts";
 
@@ -62,6 +63,7 @@ export class RunOutbox {
       throw new TooLargeError(
         `The job's body has over ${MAX_SIZE} characters. Enqueue a reference to the data`,
       );
+    assertNotOwnId(this.#context, this.#delivery, { queue: queue.name, job });
     const sharesKey = queue.name === own.name && job.key !== undefined && job.key === this.#delivery.key;
     if (kind === "child" && sharesKey && options.settings.rules?.perKey?.ordered)
       throw new InvalidOptionError("The child would wait for its parent's turn to end. Give it another key");
