@@ -57,7 +57,7 @@ export interface JobsMethods extends ProducerMethods, Pick<WorkMethods, "drain" 
   drainInBackground(options?: BackgroundOptions): void;
   /** Returns a route that drains, for a scheduler that sends `CRON_SECRET` as a Bearer token. */
   cron(options?: CronOptions): RouteHandler;
-  /** Returns a token with which a browser can follow one job. Sends no request. */
+  /** Returns a token with which a browser can follow the job that has this id now. */
   streamToken(queue: { readonly name: string }, id: string, options?: StreamTokenOptions): Promise<string>;
   /** A route that sends the server-sent events of the job that `?token=` names. */
   readonly stream: RouteHandler;
@@ -245,9 +245,13 @@ export function jobsOn<Own extends Host>(
           },
           options,
         ),
-      async streamToken(...args) {
+      async streamToken(queue, id, options) {
         if (partitioned && partition === undefined) throw partitionRequired();
-        return await streamToken({ secret: secret(), platform: { wallNow: Date.now }, partition }, ...args);
+        const signer = { secret: secret(), partition, customer: customerOf(queue) };
+        // A chat signs a token for each request, and needs no connection for that.
+        if (options?.opensAnyJob)
+          return await streamToken({ ...signer, platform: { wallNow: Date.now } }, queue, id, options);
+        return await own().withPorts((ports) => streamToken({ ...signer, ...ports }, queue, id, options));
       },
       stream,
     };
@@ -267,7 +271,11 @@ export function jobsOn<Own extends Host>(
     partitionsOption: () => partitions,
     for(key) {
       assertKey(key);
-      return forOneKey(partitions ? (byName.get(partitions.list.of(key)) as Partition) : only, key);
+      const partition = partitions ? (byName.get(partitions.list.of(key)) as Partition) : only;
+      return {
+        ...forOneKey(partition, key),
+        streamToken: (queue, ...rest) => partition.streamToken(forCustomer(queue, key), ...rest),
+      };
     },
     partitions: partitions ? [...byName.values()] : [only],
   };

@@ -12,8 +12,8 @@ import { queue as defineQueue } from "./queue.ts";
 export type Declared = <Queue>(queue: Queue) => Queue;
 
 /**
- * A queue without options is the app's queue of that name. One that states only a schema or a codec gets the
- * app's `dedupeWindow`.
+ * A queue without options is the app's queue of that name. Any other without a handler keeps what it
+ * states, and gets the app's `dedupeWindow` and its need for keys.
  *
  * @param find returns the app's definition of a name.
  */
@@ -24,8 +24,9 @@ export function declaredBy(find: (name: string) => QueueRef | undefined): Declar
     const own = find(given.name);
     if (own === undefined) return queue;
     const bare = defineQueue(own.name);
-    if (given.dedupeWindowMs !== bare.dedupeWindowMs) return queue;
-    const isBare = given.schema === undefined && given.codec === bare.codec;
-    return (isBare ? own : copyOfQueue(given, { dedupeWindowMs: own.dedupeWindowMs })) as Queue;
+    const hasWindow = given.dedupeWindowMs !== bare.dedupeWindowMs;
+    if (!hasWindow && given.schema === undefined && given.codec === bare.codec) return own as Queue;
+    const { dedupeWindowMs } = hasWindow ? given : own;
+    return copyOfQueue(given, { dedupeWindowMs, needsKey: own.needsKey }) as Queue;
   };
 }

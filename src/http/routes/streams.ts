@@ -10,6 +10,7 @@ import { type StreamOptions, streamResponse } from "../../job/streams/response.t
 import { type StreamSigner, streamToken } from "../../job/streams/token.ts";
 import { options, whole } from "../../util/validate.ts";
 import { assertLongEnough } from "../auth.ts";
+import { customerOfRequest } from "../customers.ts";
 import type { QueueRegistry } from "../registry.ts";
 import {
   assertNoParameters,
@@ -42,7 +43,7 @@ export function streamRoute(ports: Omit<StreamOptions, "secret">, signer: () => 
   return routes;
 }
 
-/** Returns the route for tokens. It does not look the job up, because the stream reports an unknown one. */
+/** Returns the route for tokens. An unknown job gets one too, because its enqueue may be in flight. */
 export function streamTokenRoute(registry: QueueRegistry, signer: () => StreamSigner): Hono {
   const routes = new Hono();
   const path = "/queues/:queue/jobs/:id/stream-token";
@@ -51,8 +52,10 @@ export function streamTokenRoute(registry: QueueRegistry, signer: () => StreamSi
     const queue = await registry.find(c.req.param("queue"));
     const { expiresInMs } = await jsonOptionsOf(c.req.raw, STREAM_TOKEN);
     const id = idOf(c);
-    const partition = partitionOf.get(c.req.raw);
-    const token = await streamToken({ ...signer(), partition }, queue, id, { expiresIn: expiresInMs });
+    const caller = { partition: partitionOf.get(c.req.raw), customer: customerOfRequest.get(c.req.raw) };
+    const token = await streamToken({ ...signer(), ...caller, broker: registry.broker }, queue, id, {
+      expiresIn: expiresInMs,
+    });
     return c.json({ queue: queue.name, id, token });
   });
   refuseOtherMethods(routes, path, CHANGE_METHODS);
