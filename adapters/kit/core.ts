@@ -21,6 +21,7 @@ export {
 export {
   BrokerError,
   BrokerRefusedError,
+  IdTakenError,
   InvalidOptionError,
   NotSupportedError,
   QueueAbsentError,

@@ -9,6 +9,7 @@ export const SQLITE_CAPABILITIES: ReadonlySet<Capability> = new Set([
   "unseenSignals",
   "urgentSignals",
   "replacesDone",
+  "keyedIds",
   "groups",
   "history",
   "sharing",

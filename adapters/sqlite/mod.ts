@@ -51,10 +51,10 @@
  * `signalled` is 1 if one of its jobs may have got a signal since the claim.
  *
  * `eddy_seen` has keys that are remembered until `until`. Their `kind` is `job` (the id of a job that has
- * ended), `request` (an enqueue, with its duplicates in `answer`), `group` (an unfinished group of jobs,
- * with the number of its acks in `answer`) or `key` (the key of jobs with a rate, with the time when the next
- * one may run, the time of the last claim and the rate's interval in `answer`). The kind `ended` has the ids
- * of acked jobs that had signals.
+ * ended, with its key in `answer`), `request` (an enqueue, with its duplicates in `answer`), `group` (an
+ * unfinished group of jobs, with the number of its acks in `answer`) or `key` (the key of jobs with a rate,
+ * with the time when the next one may run, the time of the last claim and the rate's interval in `answer`).
+ * The kind `ended` has the ids of acked jobs that had signals.
  *
  * `eddy_records` has the records, such as schedules. The column `records` of `eddy_queues` sums them up for
  * claims. The table also has the limits of single keys. See `limits/key_limits.ts`.

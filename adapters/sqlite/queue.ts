@@ -57,7 +57,7 @@ import {
   withoutKeep,
 } from "./delivery/settle.ts";
 import type { Watchers } from "./delivery/watcher.ts";
-import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./enqueue/enqueue.ts";
+import { addFollowUp, countAck, enqueueJobs, queueNumber } from "./enqueue/enqueue.ts";
 import { limitedKeys, limitKey } from "./limits/key_limits.ts";
 import { pauseQueue, setRules } from "./limits/rules.ts";
 import { deliverMessages, dropMessages } from "./messages/deliver.ts";
@@ -373,7 +373,8 @@ export class SqliteQueue implements BrokerQueue {
   async writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {
     const write = (tables: Tables, now: number): boolean => {
       if (!writeRecords(tables, writes, now)) return false;
-      for (const job of jobs) addOneJob(tables.sql, this.name, job, now, this.#windowMs);
+      for (const job of jobs)
+        addFollowUp(tables.sql, { queue: this.name, job, dedupeWindowMs: this.#windowMs }, now);
       return true;
     };
     return this.#write("writeRecords", write, jobs.length > 0);
@@ -459,12 +460,14 @@ export class SqliteQueue implements BrokerQueue {
     for (const queue of settled.news) this.#watchers.announce(queue);
     for (const { delivery, verdict } of request.settle) this.#notify(delivery.id, isEnd(verdict));
     if (this.#isLimited && request.settle.length > 0) this.#announce();
-    return { settled: settled.results, renewed, claimed, ...(history && { history }) };
+    const { results, duplicates } = settled;
+    const reported = { ...(history && { history }), ...(duplicates.length > 0 && { duplicates }) };
+    return { settled: results, renewed, claimed, ...reported };
   }
 
   readonly #addFollowUp: AddFollowUp = (tables, followUp, now) => {
     const { forward } = this.#connection.forwarding;
-    if (forward === undefined || followUp.queue === this.name) return addFollowUp(tables, followUp, now);
+    if (forward === undefined || followUp.queue === this.name) return addFollowUp(tables.sql, followUp, now);
     // All jobs of a group are in this queue. So it counts their acks, and only the last one sends something.
     const { group } = followUp;
     if (group === undefined || countAck(tables.sql, tables.queue, group, now))

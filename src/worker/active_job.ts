@@ -497,17 +497,23 @@ export class ActiveJob implements BatchJob<unknown>, RunsWorkflows {
     this.#mustSupport("followUps", "job.enqueue");
     this.#assertInTime("job.enqueue");
     const { broker, platform, log } = this.#context;
+    // After a wait, the handler repeats the calls whose jobs are stored already. Those must not be refused.
+    const mayRepeat = hasWaited(this.#delivery);
     const target = {
       broker,
       platform: { randomId: enqueuer.randomId, wallNow: () => platform.wallNow() },
       log,
       inherited: this.headersForNewJob(),
       warnIfUndeclared: this.#context.options.warnIfUndeclared,
+      declared: this.#context.options.declared,
+      creator: this.#delivery,
+      onRefusal: mayRepeat ? () => {} : undefined,
     };
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;
     if (name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${name}`);
-    for (const followUp of planned.followUps) assertNotOwnId(this.#context, this.#delivery, followUp);
+    if (!mayRepeat)
+      for (const followUp of planned.followUps) assertNotOwnId(this.#context, this.#delivery, followUp);
     if (this.#calls?.isLeftBehind()) return never();
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
     this.#allFollowUps.add(enqueuer, planned.followUps);

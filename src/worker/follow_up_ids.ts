@@ -3,11 +3,12 @@
  *
  * @module
  */
-import type { Delivery, ExchangeReply, Verdict } from "../broker.ts";
+import type { Delivery, ExchangeReply, NewJob, Verdict } from "../broker.ts";
 import { SEED_HEADER, TAKEN_HEADER } from "../define/checked.ts";
 import { isSchedule } from "../define/schedule.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { readSaved } from "../job/saved.ts";
+import type { LogSink } from "../log.ts";
 import { settlementsOf } from "../loop/send_request.ts";
 import type { RequestView } from "../loop/views.ts";
 import { shownId } from "../names.ts";
@@ -47,16 +48,21 @@ export function logDuplicates(
       return !isEddys && unnamed.get(`${queue}|${job.id}`)?.pop() !== undefined;
     });
     for (const [target, some] of Map.groupBy(dropped, (one) => one.queue)) {
-      // With `unique`, a duplicate is wanted: the waiting job does its work.
-      const level = some.every(({ job }) => job.unique) ? "debug" : "warn";
-      const ids = some.slice(0, MAX_NAMED).map(({ job }) => shownId(job.id));
-      const fields = { queue: queue.name, job: shownId(delivery.id), target, ids: ids.join(", ") };
-      const message = "Follow-up jobs were dropped as duplicates, because their ids are taken";
-      try {
-        ignoreRejection(log?.(level, message, { ...fields, count: some.length }));
-      } catch {
-        // A log that fails must not cost the other jobs of the reply.
-      }
+      const jobs = some.map(({ job }) => job);
+      logDropped(log, { queue: queue.name, job: shownId(delivery.id), target }, jobs);
     }
+  }
+}
+
+/** Writes one line for follow-ups that were dropped as duplicates. Never throws. */
+export function logDropped(log: LogSink | undefined, origin: object, jobs: readonly NewJob[]): void {
+  // With `unique`, a duplicate is wanted: the waiting job does its work.
+  const level = jobs.every(({ unique }) => unique) ? "debug" : "warn";
+  const ids = jobs.slice(0, MAX_NAMED).map(({ id }) => shownId(id));
+  const message = "Follow-up jobs were dropped as duplicates, because their ids are taken";
+  try {
+    ignoreRejection(log?.(level, message, { ...origin, ids: ids.join(", "), count: jobs.length }));
+  } catch {
+    // A log that fails must not cost the other jobs of the request.
   }
 }

@@ -8,13 +8,14 @@
  */
 
 import type { MovedBatch, MovedJob } from "../../../src/broker.ts";
+import { withoutTakenId } from "../../kit/core.ts";
 import { levelOf } from "../../kit/levels.ts";
 import { MAX_MOVED_BYTES } from "../../kit/offers.ts";
 import { REMEMBER_BATCH_MS } from "../../kit/remembered.ts";
 import type { SqlRow, SqlStatement } from "../connection/driver.ts";
 import { startLease, takeBackRunOut } from "../delivery/leases.ts";
 import { seenRowsOf } from "../enqueue/enqueue.ts";
-import { forgetSeen, isTaken, UNTIL_STARTED } from "../enqueue/ids.ts";
+import { forgetSeen, hasOtherKey, holdersOf, UNTIL_STARTED } from "../enqueue/ids.ts";
 import { callNext, placeOfNew } from "../limits/keys.ts";
 import { waitInForce } from "../messages/signals.ts";
 import { forgetDone } from "../tables/done.ts";
@@ -94,10 +95,15 @@ export function moveIn(tables: Tables, { id, jobs }: MovedBatch, now: number, wi
   const before = sql.seen.get(queue, "batch", id);
   if (before !== undefined) return Number(before.answer);
   let added = 0;
-  for (const job of jobs) {
+  const inTheWayOf = ({ id, dedupe, unique, diedAt }: MovedJob): readonly SqlRow[] =>
+    dedupe && unique === undefined && diedAt === undefined ? holdersOf(tables, id, now) : [];
+  for (const moved of jobs) {
+    const job: MovedJob = hasOtherKey(inTheWayOf(moved), moved.key)
+      ? { ...moved, ...withoutTakenId({ ...moved, delayMs: 0 }), dueAt: 0 }
+      : moved;
     const { key, dueAt = 0, diedAt } = job;
     const isDead = diedAt !== undefined;
-    if (job.dedupe && job.unique === undefined && !isDead && isTaken(tables, job.id, now)) {
+    if (inTheWayOf(job).length > 0) {
       sql.groups.count({ headers: storedHeaders(job.headers) }, "done");
       continue;
     }

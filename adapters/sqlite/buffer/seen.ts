@@ -34,9 +34,9 @@ export function bufferedSeen(row: BufferRow, table: Statements, prepare: Prepare
       table.see.run(...key, until, answer);
     },
     // These ids stay for days. They would fill the buffer, and leave no room for the short-lived ones.
-    keepId(queue: number, id: string, until: number) {
+    keepId(queue: number, id: string, until: number, jobKey: string | null) {
       recent.delete(`${queue} job ${id}`);
-      table.keepId.run(queue, id, until);
+      table.keepId.run(queue, id, until, jobKey);
     },
     // Drops the buffer's old ids at once, so the caller forgets only those of the table.
     oldSeen(now: number, most: number) {

@@ -1,6 +1,15 @@
-import type { Delivery, FollowUp, Save, Settlement, SettleResult, Verdict } from "../../../src/broker.ts";
+import type {
+  Delivery,
+  FollowUp,
+  JobRef,
+  Save,
+  Settlement,
+  SettleResult,
+  Verdict,
+} from "../../../src/broker.ts";
 import { hasUnseen } from "../../kit/messages.ts";
 import { endCancelled, setStopping } from "../admin/cancel.ts";
+import type { FollowUpResult } from "../enqueue/enqueue.ts";
 import { hadMailbox, holdsId, seqOf, startWindow } from "../enqueue/ids.ts";
 import { callAfterAck, callNext } from "../limits/keys.ts";
 import { closeMailbox, sendMessages, storeWait } from "../messages/signals.ts";
@@ -38,6 +47,7 @@ interface RequestAtWork {
   readonly addFollowUp: AddFollowUp;
   readonly leases: Map<string, LeaseAtWork | undefined>;
   readonly news: number[];
+  readonly duplicates: JobRef[];
   done: KeptDone | undefined;
 }
 
@@ -46,10 +56,12 @@ interface SettleOutcome {
   readonly results: readonly SettleResult[];
   /** The numbers of the queues that have new jobs to claim. */
   readonly news: readonly number[];
+  /** The follow-ups that were plain duplicates. */
+  readonly duplicates: readonly JobRef[];
 }
 
-/** Stores the job of a verdict. Returns the number of its queue if that has a new job now. */
-export type AddFollowUp = (tables: Tables, followUp: FollowUp, now: number) => number | undefined;
+/** Stores the job of a verdict. */
+export type AddFollowUp = (tables: Tables, followUp: FollowUp, now: number) => FollowUpResult;
 
 /** Applies each verdict whose delivery is held, and remembers it. Call within a transaction. */
 export function settleAll(
@@ -58,7 +70,15 @@ export function settleAll(
   now: number,
   addFollowUp: AddFollowUp,
 ): SettleOutcome {
-  const work: RequestAtWork = { tables, now, addFollowUp, leases: new Map(), news: [], done: undefined };
+  const work: RequestAtWork = {
+    tables,
+    now,
+    addFollowUp,
+    leases: new Map(),
+    news: [],
+    duplicates: [],
+    done: undefined,
+  };
   const results = settlements.map((settlement) => {
     try {
       return settle(work, settlement);
@@ -67,7 +87,7 @@ export function settleAll(
     }
   });
 
-  const { leases, news, done } = work;
+  const { leases, news, duplicates, done } = work;
   for (const lease of leases.values()) {
     if (lease?.held === undefined || !lease.touched) continue;
     // With cancelled jobs the lease goes on, so that renewals can report them.
@@ -75,7 +95,7 @@ export function settleAll(
     else keepHeld(tables, lease.n, [...lease.held]);
   }
   if (done !== undefined) trimDone(tables, done, now);
-  return { results, news };
+  return { results, news, duplicates };
 }
 
 function settle(work: RequestAtWork, settlement: Settlement): SettleResult {
@@ -199,11 +219,13 @@ function giveBack(
 }
 
 /** Stores the records, jobs and messages that travel with a verdict. */
-function commit({ tables, now, addFollowUp, news }: RequestAtWork, { delivery, verdict }: Settlement): void {
+function commit(work: RequestAtWork, { delivery, verdict }: Settlement): void {
+  const { tables, now, addFollowUp, news, duplicates } = work;
   if (verdict.writes !== undefined) putRecords(tables, verdict.writes, now);
   for (const followUp of verdict.enqueue ?? []) {
     const added = addFollowUp(tables, followUp, now);
-    if (added !== undefined) news.push(added);
+    if (added === "duplicate") duplicates.push({ queue: followUp.queue, id: followUp.job.id });
+    else if (added !== undefined) news.push(added);
   }
   if (verdict.messages !== undefined) sendMessages(tables, delivery.id, verdict.messages);
 }

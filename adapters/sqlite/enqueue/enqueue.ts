@@ -1,16 +1,18 @@
 import type { Enqueued, FollowUp, NewJob } from "../../../src/broker.ts";
-import { ALL_STATES } from "../../kit/core.ts";
+import { ALL_STATES, withoutTakenId } from "../../kit/core.ts";
 import { messagesOfNew } from "../../kit/groups.ts";
 import { levelOf } from "../../kit/levels.ts";
+import { type Outcome, toEnqueued } from "../../kit/outcomes.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS } from "../../kit/remembered.ts";
 import { jobsWithId } from "../admin/find.ts";
 import { removeWaiting } from "../admin/manage.ts";
+import type { SqlRow } from "../connection/driver.ts";
 import { placeOfNew } from "../limits/keys.ts";
 import { dueTime } from "../tables/clock.ts";
 import { forgetDone } from "../tables/done.ts";
 import { storedBody, storedHeaders } from "../tables/rows.ts";
 import { type Statements, Tables } from "../tables/statements.ts";
-import { forgetSeen, isTaken, UNTIL_STARTED } from "./ids.ts";
+import { forgetSeen, hasOtherKey, holdersOf, UNTIL_STARTED } from "./ids.ts";
 
 /**
  * The number of expired ids that an enqueue or a single job deletes on top of those it adds, so that they
@@ -18,6 +20,10 @@ import { forgetSeen, isTaken, UNTIL_STARTED } from "./ids.ts";
  */
 const FORGET_PER_ENQUEUE = 8;
 const FORGET_PER_JOB = 1;
+
+/** The stored answer to a request has one of these for each job, up to the last one that was not added. */
+const LETTERS: Readonly<Record<Outcome, string>> = { added: "a", duplicate: "d", otherKey: "o" };
+const OUTCOMES = Object.keys(LETTERS) as Outcome[];
 
 interface EnqueueOutcome {
   readonly answers: readonly Enqueued[];
@@ -38,24 +44,21 @@ export function enqueueJobs(
   const { sql, queue } = tables;
   const before = sql.seen.get(queue, "request", requestId);
   if (before !== undefined && Number(before.until) > now) {
-    const duplicates = String(before.answer);
-    const answers = jobs.map((job, i) => ({ id: job.id, duplicate: duplicates[i] === "d" }));
-    return { answers, isNews: false };
+    const letters = String(before.answer);
+    const outcomeAt = (index: number) => OUTCOMES.find((one) => LETTERS[one] === letters[index]);
+    return { answers: jobs.map(({ id }, index) => toEnqueued(id, outcomeAt(index))), isNews: false };
   }
-  let isNews = false;
-  let added = 1;
-  const answers = jobs.map((job): Enqueued => {
-    const duplicate = !addJob(tables, job, now, windowMs);
-    if (!duplicate) isNews = true;
-    if (!duplicate) added += seenRowsOf(job);
-    return { id: job.id, duplicate };
-  });
-  // One letter per job, up to the last duplicate: `d` for a duplicate.
-  const letters = answers.map((one) => (one.duplicate ? "d" : "a")).join("");
-  const answer = letters.slice(0, letters.lastIndexOf("d") + 1);
-  sql.see.run(queue, "request", requestId, now + Math.max(windowMs, REMEMBER_REQUEST_MS), answer);
-  forgetSeen(sql, now, added + FORGET_PER_ENQUEUE);
-  return { answers, isNews };
+  const outcomes = jobs.map((job) => addJob(tables, job, now, windowMs));
+  const last = outcomes.findLastIndex((one) => one !== "added");
+  const letters = outcomes.slice(0, last + 1).map((one) => LETTERS[one]);
+  sql.see.run(queue, "request", requestId, now + Math.max(windowMs, REMEMBER_REQUEST_MS), letters.join(""));
+  const added = jobs.filter((_, index) => outcomes[index] === "added");
+  forgetSeen(
+    sql,
+    now,
+    added.reduce((sum, job) => sum + seenRowsOf(job), 1 + FORGET_PER_ENQUEUE),
+  );
+  return { answers: jobs.map(({ id }, index) => toEnqueued(id, outcomes[index])), isNews: added.length > 0 };
 }
 
 /** Returns how many rows of `eddy_seen` a job may leave: one for its id, and one for its key's rate. */
@@ -63,17 +66,14 @@ export function seenRowsOf({ dedupe, key }: Pick<NewJob, "dedupe" | "key">): num
   return (dedupe ? 1 : 0) + (key === undefined ? 0 : 1);
 }
 
-/** Adds a job. Returns false if its id is taken. */
-function addJob(tables: Tables, job: NewJob, now: number, windowMs: number): boolean {
+/** Adds a job, unless its id is taken. */
+function addJob(tables: Tables, job: NewJob, now: number, windowMs: number): Outcome {
   const { sql, queue } = tables;
   const { id, key, unique, delayMs } = job;
-  if (unique === "latest") removeWaiting(tables, id, now);
-  const isNew = job.replacesDone
-    ? jobsWithId(tables, id, ALL_STATES, now).length === 0 &&
-      Number(sql.doneJob.get(queue, id, now)?.done_at ?? 0) <= job.replacesDone.doneAt
-    : !(job.dedupe && isTaken(tables, id, now));
-  for (const message of messagesOfNew(job, isNew)) sql.groups.messages.push(message);
-  if (!isNew) return false;
+  const outcome = job.dedupe ? makeWay(tables, job, now) : "added";
+  if (outcome === "otherKey") return outcome;
+  for (const message of messagesOfNew(job, outcome === "added")) sql.groups.messages.push(message);
+  if (outcome === "duplicate") return outcome;
   if (job.dedupe) forgetDone(tables, id);
   if (job.replacesDone) sql.forgetSeen.run(queue, "job", id);
   const isDelayed = delayMs > 0;
@@ -94,17 +94,40 @@ function addJob(tables: Tables, job: NewJob, now: number, windowMs: number): boo
   );
   for (const { name, version, value } of job.records ?? [])
     sql.records.put.run(queue, name, version, null, value);
-  return true;
+  return outcome;
 }
 
-/**
- * Adds the job of an ack, for a group only with its last one. Returns the number of the job's queue if it was
- * added.
- */
-export function addFollowUp({ sql }: Tables, followUp: FollowUp, now: number): number | undefined {
-  const { queue, job, group, dedupeWindowMs } = followUp;
-  if (group !== undefined && !countAck(sql, queueNumber(sql, queue), group, now)) return undefined;
-  return addOneJob(sql, queue, job, now, dedupeWindowMs);
+/** Decides whether a job gets its id. Removes the jobs that it replaces. */
+function makeWay(tables: Tables, { id, key, unique, replacesDone }: NewJob, now: number): Outcome {
+  const holders = holdersOf(tables, id, now);
+  let inTheWay = replacesDone ? outlasting(tables, id, replacesDone.doneAt, now) : holders;
+  if (hasOtherKey(holders, key) || hasOtherKey(inTheWay, key)) return "otherKey";
+  if (unique === "latest" && holders.length > 0) {
+    removeWaiting(tables, id, now);
+    inTheWay = holdersOf(tables, id, now);
+  }
+  return inTheWay.length > 0 ? "duplicate" : "added";
+}
+
+/** Returns the jobs that keep out one with `replacesDone`. */
+function outlasting(tables: Tables, id: string, doneAt: number, now: number): SqlRow[] {
+  const rows = jobsWithId(tables, id, ALL_STATES, now).map(({ row }) => row);
+  const done = tables.sql.doneJob.get(tables.queue, id, now);
+  return done !== undefined && Number(done.done_at) > doneAt ? [...rows, done] : rows;
+}
+
+/** The number of the queue that has a new job now. Undefined if the job is added later, or elsewhere. */
+export type FollowUpResult = number | "duplicate" | undefined;
+
+/** Adds a job that has no caller. That of a group is added with the group's last ack. */
+export function addFollowUp(sql: Statements, followUp: FollowUp, now: number): FollowUpResult {
+  const { job, group, dedupeWindowMs } = followUp;
+  const queue = queueNumber(sql, followUp.queue);
+  if (group !== undefined && !countAck(sql, queue, group, now)) return undefined;
+  const tables = new Tables(sql, queue);
+  const outcome = addOneJob(tables, job, now, dedupeWindowMs);
+  if (outcome === "otherKey") addOneJob(tables, withoutTakenId(job), now, dedupeWindowMs);
+  return outcome === "duplicate" ? outcome : queue;
 }
 
 /** Counts an ack of a group. Returns true if it was the last one. */
@@ -124,17 +147,10 @@ export function countAck(
   return true;
 }
 
-/** Adds a job. Returns the number of its queue, or undefined if the job's id is taken. */
-export function addOneJob(
-  sql: Statements,
-  queueName: string,
-  job: NewJob,
-  now: number,
-  windowMs: number,
-): number | undefined {
-  const queue = queueNumber(sql, queueName);
-  if (seenRowsOf(job) > 0) forgetSeen(sql, now, seenRowsOf(job) + FORGET_PER_JOB);
-  return addJob(new Tables(sql, queue), job, now, windowMs) ? queue : undefined;
+/** Adds a job that belongs to no request, unless its id is taken. */
+export function addOneJob(tables: Tables, job: NewJob, now: number, windowMs: number): Outcome {
+  if (seenRowsOf(job) > 0) forgetSeen(tables.sql, now, seenRowsOf(job) + FORGET_PER_JOB);
+  return addJob(tables, job, now, windowMs);
 }
 
 /** Returns the number of a queue, and creates the queue if it is missing. */

@@ -10,6 +10,7 @@ import {
   BrokerRefusedError,
   checkAndEncodeSync,
   type EnqueueOptions,
+  IdTakenError,
   InvalidOptionError,
   type QueueRef,
   shownId,
@@ -28,8 +29,8 @@ import {
 import { deliverMessages, dropMessages } from "../messages/deliver.ts";
 import { MAX_BODY_BYTES } from "../queue.ts";
 import { ensureSchema } from "../tables/schema.ts";
-import { keepSpare, prepareStatements, type Statements } from "../tables/statements.ts";
-import { addOneJob } from "./enqueue.ts";
+import { keepSpare, prepareStatements, type Statements, Tables } from "../tables/statements.ts";
+import { addOneJob, queueNumber } from "./enqueue.ts";
 
 /** The `ctx.storage` of a Durable Object, with its alarm. */
 export interface ObjectStorageWithAlarm extends ObjectStorage {
@@ -39,7 +40,6 @@ export interface ObjectStorageWithAlarm extends ObjectStorage {
 const TARGET = {
   broker: { name: "sqlite", capabilities: SQLITE_CAPABILITIES },
   platform: { randomId: () => crypto.randomUUID(), wallNow: () => Date.now() },
-  log: (_level: string, message: string, fields: object) => console.warn(message, fields),
 };
 
 interface Prepared {
@@ -63,6 +63,7 @@ const prepared = new WeakMap<object, Prepared>();
  *
  * @param db a connection of `bun:sqlite`, `node:sqlite` or better-sqlite3 to the file that the worker uses.
  * In a Durable Object of `queueObject` it is `ctx.storage`.
+ * @throws {IdTakenError} when a job of another key holds the id.
  * @throws {InvalidBodyError} when the body does not fit the queue's schema or codec.
  * @throws {InvalidOptionError} when an option cannot be used, or the queue's schema is asynchronous.
  * @throws {TooLargeError} when the body is larger than the broker takes.
@@ -79,21 +80,31 @@ export function enqueueSync<Input>(
   const job = checkAndEncodeSync(TARGET, queue, body, options);
   const name = isObjectStorage(db) ? OBJECT_BROKER : TARGET.broker.name;
   sizesWithin(Math.min(MAX_BODY_BYTES, driver.maxValueBytes), { name }, queue, [job]);
-  const isAdded = refusing(name, () =>
+  const outcome = refusing(name, () =>
     driver.transaction(() => {
       ensureSchema(driver, sql);
       keepSpare(sql);
       dropMessages(sql);
       const now = Date.now();
-      const added = addOneJob(sql, queue.name, job, now, queue.dedupeWindowMs);
+      const outcome = addOneJob(
+        new Tables(sql, queueNumber(sql, queue.name)),
+        job,
+        now,
+        queue.dedupeWindowMs,
+      );
       // The job may have replaced one with children.
       deliverMessages(sql, queue.name, forwardings.get(db) ?? {}, now);
-      return added !== undefined;
+      return outcome;
     }),
   );
+  const id = shownId(job.id);
+  if (outcome === "otherKey") {
+    const why = `a job of another key has the id ${JSON.stringify(id)}. Put the key into the id`;
+    throw new IdTakenError(`Cannot enqueue to queue ${queue.name}: ${why}`, queue.name, [id]);
+  }
   // The alarm is a part of the transaction, too.
-  if (isAdded && isObjectStorage(db)) void db.setAlarm(Date.now());
-  return { id: shownId(job.id), duplicate: !isAdded };
+  if (outcome === "added" && isObjectStorage(db)) void db.setAlarm(Date.now());
+  return { id, duplicate: outcome === "duplicate" };
 }
 
 function preparedFor(db: OpenDatabase | ObjectStorageWithAlarm): Prepared {

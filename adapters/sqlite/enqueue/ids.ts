@@ -1,10 +1,11 @@
 /**
  * Ids chosen by the caller (see `NewJob.dedupe`). While a job waits, is delayed or runs, its row keeps the id
- * taken. After that, a row of `eddy_seen` keeps the id taken for the rest of its window.
+ * taken. After that, a row of `eddy_seen` keeps the id taken for the rest of its window, and has the key.
  *
  * @module
  */
 import type { Delivery } from "../../../src/broker.ts";
+import { isOtherKey } from "../../kit/core.ts";
 import type { SqlRow } from "../connection/driver.ts";
 import { dueTime } from "../tables/clock.ts";
 import type { Statements, Tables } from "../tables/statements.ts";
@@ -35,11 +36,17 @@ export function holdsId({ token }: Delivery): boolean {
   return token.endsWith(HOLDS_ID);
 }
 
-/** True if a job that has not ended holds the id, or if the window of one that has ended still runs. */
-export function isTaken({ sql, queue }: Tables, id: string, now: number): boolean {
-  if (sql.holdersOfId.get(queue, id) !== undefined) return true;
+/** Returns the jobs that hold the id and have not ended, or else the ended one whose window still runs. */
+export function holdersOf({ sql, queue }: Tables, id: string, now: number): readonly SqlRow[] {
+  const jobs = sql.holdersOfId.all(queue, id);
+  if (jobs.length > 0) return jobs;
   const seen = sql.seen.get(queue, "job", id);
-  return seen !== undefined && Number(seen.until) > now;
+  return seen !== undefined && Number(seen.until) > now ? [{ key: seen.answer ?? null }] : [];
+}
+
+/** True if one of these jobs has another key than this one. */
+export function hasOtherKey(rows: readonly SqlRow[], key: string | undefined): boolean {
+  return rows.some((row) => isOtherKey(row.key as string | null | undefined, key));
 }
 
 /** Starts the window of a job's id. Call it just before the job's row is removed or becomes a dead letter. */
@@ -47,8 +54,9 @@ export function startWindow({ sql, queue }: Tables, seq: number, now: number, le
   const row = sql.heldId.get(seq);
   if (row === undefined) return;
   const windowMs = Number(row.dedupe_ms);
-  if (leastMs > windowMs) sql.keepId.run(queue, String(row.id), dueTime(now, leastMs));
-  else sql.see.run(queue, "job", String(row.id), now + windowMs, null);
+  const key = typeof row.key === "string" ? row.key : null;
+  if (leastMs > windowMs) sql.keepId.run(queue, String(row.id), dueTime(now, leastMs), key);
+  else sql.see.run(queue, "job", String(row.id), now + windowMs, key);
 }
 
 export function forgetSeen(sql: Statements, now: number, most: number): void {

@@ -11,7 +11,8 @@
  * @module
  */
 
-import type { FollowUp } from "../../../src/broker.ts";
+import type { FollowUp, NewJob } from "../../../src/broker.ts";
+import { SEED_HEADER } from "../../kit/core.ts";
 import type { GroupMessage } from "../../kit/groups.ts";
 import type { Forwarding, SqlDriver, SqlValue } from "../connection/driver.ts";
 import { deliverMessages, dropMessages } from "../messages/deliver.ts";
@@ -19,7 +20,7 @@ import type { MessageToJob } from "../messages/mailbox_rows.ts";
 import { bodyOf, storedBody } from "../tables/rows.ts";
 import { keepSpare, type Statements } from "../tables/statements.ts";
 import { NOTHING_BUFFERED, type Prepare, preparing } from "../tables/uses.ts";
-import { addOneJob } from "./enqueue.ts";
+import { addFollowUp } from "./enqueue.ts";
 
 const TABLES = `
 CREATE TABLE IF NOT EXISTS eddy_outbox (
@@ -162,8 +163,12 @@ export class FollowUpOutbox {
     });
   }
 
-  /** Adds the jobs of another database's batch to their queue, except those that arrived before. */
-  receive(sql: Statements, batch: OutboxBatch, now: number, forwarding: Forwarding): void {
+  /**
+   * Adds the jobs of another database's batch to their queue, except those that arrived before. Returns the
+   * plain duplicates, if a user chose their ids.
+   */
+  receive(sql: Statements, batch: OutboxBatch, now: number, forwarding: Forwarding): NewJob[] {
+    const duplicates: NewJob[] = [];
     this.#driver.transaction(() => {
       this.#driver.exec(TABLES);
       const cursor = this.#cursor(batch.sender, batch);
@@ -177,12 +182,18 @@ export class FollowUpOutbox {
         else {
           const { job, waitedMs, dedupeWindowMs } = entry;
           const delayMs = Math.max(0, job.delayMs - waitedMs);
-          addOneJob(sql, batch.target, { ...job, delayMs }, now, dedupeWindowMs);
+          const added = addFollowUp(
+            sql,
+            { queue: batch.target, job: { ...job, delayMs }, dedupeWindowMs },
+            now,
+          );
+          if (added === "duplicate" && job.headers[SEED_HEADER] !== job.id) duplicates.push(job);
         }
         deliverMessages(sql, batch.target, forwarding, now);
       }
       this.#advance(batch.sender, batch);
     }, true);
+    return duplicates;
   }
 
   #cursor(sender: string, { source, target }: FollowUpRoute): number {

@@ -9,7 +9,8 @@ import { UNFINISHED } from "../../kit/core.ts";
 import { applyMessages, type GroupRecord, type GroupStorage, storedGroupOf } from "../../kit/groups.ts";
 import { findJob } from "../admin/find.ts";
 import type { SqlSource } from "../connection/driver.ts";
-import { addOneJob, queueNumber } from "../enqueue/enqueue.ts";
+import { addFollowUp, queueNumber } from "../enqueue/enqueue.ts";
+import { hasOtherKey } from "../enqueue/ids.ts";
 import { forgetDone } from "../tables/done.ts";
 import { type Statements, Tables } from "../tables/statements.ts";
 
@@ -31,11 +32,14 @@ export function updateGroups(
       groups.set(group);
     },
     delete: (group) => groups.delete(group),
-    add: ({ queue, job, dedupeWindowMs }) => {
-      const added = addOneJob(sql, queue, job, now, dedupeWindowMs);
-      if (added !== undefined) news.push(added);
+    add: (followUp) => {
+      const added = addFollowUp(sql, followUp, now);
+      if (typeof added === "number") news.push(added);
     },
-    forgetDone: (queue, id) => forgetDone(new Tables(sql, queueNumber(sql, queue)), id),
+    forgetDone: (queue, id, key) => {
+      const tables = new Tables(sql, queueNumber(sql, queue));
+      if (!hasOtherKey(sql.doneJob.all(tables.queue, id, now), key)) forgetDone(tables, id);
+    },
     forward:
       forward &&
       ((message) => {

@@ -290,7 +290,9 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
 
     seen: onSeen("SELECT until, answer FROM eddy_seen WHERE queue = ? AND kind = ? AND key = ?"),
     see: onSeen("INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until, answer) VALUES (?, ?, ?, ?, ?)"),
-    keepId: onSeen("INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until) VALUES (?, 'job', ?, ?)"),
+    keepId: onSeen(
+      "INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until, answer) VALUES (?, 'job', ?, ?, ?)",
+    ),
     oldSeen: onSeen(
       "SELECT queue, kind, key FROM eddy_seen INDEXED BY eddy_seen_ends WHERE until <= ? LIMIT ?",
     ),
@@ -298,11 +300,11 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
 
     // A job that is unique only while it waits does not hold its id when it runs.
     holdersOfId: onJobs(
-      `SELECT seq, dedupe_ms >= 0 AS lasts FROM eddy_jobs INDEXED BY eddy_ids
+      `SELECT seq, dedupe_ms >= 0 AS lasts, key FROM eddy_jobs INDEXED BY eddy_ids
         WHERE queue = ? AND id = ? AND dedupe_ms IS NOT NULL AND state <> 'dead'
           AND (dedupe_ms >= 0 OR state <> 'held' OR turn = ${TURN_WAITING})`,
     ),
-    heldId: onJobs("SELECT id, dedupe_ms FROM eddy_jobs WHERE seq = ?"),
+    heldId: onJobs("SELECT id, dedupe_ms, key FROM eddy_jobs WHERE seq = ?"),
 
     deadWithId: plain(
       "SELECT seq FROM eddy_jobs INDEXED BY eddy_dead_ids WHERE queue = ? AND id = ? AND state = 'dead' ORDER BY seq LIMIT 1",

@@ -28,6 +28,8 @@ import type {
   RecordSummary,
 } from "../../../../src/broker.ts";
 import { PARENT_HEADER } from "../../../../src/broker.ts";
+import type { LogSink } from "../../../../src/log.ts";
+import { logDropped } from "../../../../src/worker/follow_up_ids.ts";
 import type { AlarmStorage } from "../../types.ts";
 import { JoiningConnection } from "./joining_connection.ts";
 import {
@@ -126,10 +128,11 @@ export class ObjectQueues {
     return { ...sizes, held: sizes.held + this.outbox.count(queue) };
   }
 
-  /** Adds the follow-ups that another object sent. Never throws. */
-  receive(batch: OutboxBatch): ObjectAnswer {
+  /** Adds the follow-ups that another object sent, and logs the duplicates. Never throws. */
+  receive(batch: OutboxBatch, log?: LogSink): ObjectAnswer {
     try {
-      this.outbox.receive(this.#statements(), batch, this.#wallNow(), this.#database);
+      const dropped = this.outbox.receive(this.#statements(), batch, this.#wallNow(), this.#database);
+      if (dropped.length > 0) logDropped(log, { queue: batch.source, target: batch.target }, dropped);
       return { ok: true, value: undefined };
     } catch (error) {
       return { ok: false, error: toObjectFailure(brokerError("enqueue", this.#database, error), "enqueue") };
