@@ -39,7 +39,7 @@ interface App extends AsyncDisposable {
 
 async function app(options = TWO, files: Record<string, string> = {}): Promise<App> {
   const folder = await scratch({ "worker.ts": workerFile(options), ...files });
-  const at = { cwd: folder.path };
+  const at = { cwd: folder.path, env: { EDDY_TOKEN: "secret" } };
   return {
     ...folder,
     run: (...args) => eddy(args, at),

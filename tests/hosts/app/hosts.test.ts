@@ -9,7 +9,8 @@ const { create } = scratchJobs();
 const numbers = queue<number>("numbers");
 const queues = [numbers.handle(() => {}, { keepDone: { forMs: 60_000 } })];
 const log = () => {};
-const headers = { authorization: "Bearer secret" };
+const token = "a-token-for-this-test";
+const headers = { authorization: `Bearer ${token}` };
 const request = (path: string, method = "GET") => new Request(`http://localhost${path}`, { method, headers });
 const VERCEL = Symbol.for("@vercel/request-context");
 
@@ -41,17 +42,36 @@ const HOSTS: Record<string, (name: string) => void> = {
 };
 
 describe.each(Object.entries(HOSTS))("on %s", (_, deployAs) => {
-  test("a preview that only enqueues warns once, unless it is among the timelines", async () => {
-    async function warningsOf(deployment: string, options = {}) {
-      deployAs(deployment);
-      const warnings: string[] = [];
-      const jobs = create({ broker: database(), log: (_, text) => warnings.push(text), ...options });
-      for (const body of [1, 2]) await jobs.enqueue(numbers, body);
-      return warnings;
+  test("a preview enqueues and changes nothing, unless it is among the timelines", async () => {
+    const options = { queues, broker: database(), log, schedules: schedules() };
+    deployAs("production");
+    const { id } = await create(options).enqueue(numbers, 1, { delay: "1h" });
+
+    deployAs("staging");
+    const preview = create(options);
+    const changes = [
+      () => preview.enqueue(numbers, 2),
+      () => preview.enqueueMany(numbers, [{ body: 2 }]),
+      () => preview.for("ada").enqueue(numbers, 2),
+      () => preview.with({}).enqueue(numbers, 2),
+      () => preview.runNow(numbers, id),
+      () => preview.cancel(numbers, id),
+      () => preview.redrive(numbers),
+      () => preview.schedules.set(cron("nightly", "0 3 * * *", numbers, 0)),
+      () => preview.schedules.trigger(numbers, "nightly"),
+    ];
+    for (const change of changes) await expect(change()).rejects.toThrow("enqueues or changes none");
+    const api = preview.dashboard({ token });
+    for (const path of ["jobs", "batch", `jobs/${id}/run-now`]) {
+      const response = await api(request(`/v1/queues/numbers/${path}`, "POST"));
+      expect(await response.json()).toMatchObject({ code: "not-configured" });
     }
-    expect(await warningsOf("staging")).toEqual([expect.stringContaining("Production would then run")]);
-    expect(await warningsOf("staging", { timelines: ["staging"] })).toEqual([]);
-    expect(await warningsOf("production")).toEqual([]);
+    expect((await api(request(`/v1/queues/numbers/jobs/${id}/stream-token`, "POST"))).status).toBe(200);
+    expect(await preview.counts(numbers)).toMatchObject({ ready: 0, delayed: 1 });
+    expect(await preview.schedules.list(numbers)).toEqual([]);
+
+    await create({ ...options, timelines: ["staging"] }).enqueue(numbers, 2);
+    expect(await preview.counts(numbers)).toMatchObject({ ready: 1 });
   });
 
   test("a preview neither runs production's jobs nor ends its schedules", async () => {
@@ -65,7 +85,7 @@ describe.each(Object.entries(HOSTS))("on %s", (_, deployAs) => {
     deployAs("staging");
     const warnings: string[] = [];
     const preview = create({ queues, broker, schedules: schedules(), log: (_, text) => warnings.push(text) });
-    const api = preview.dashboard({ token: "secret" });
+    const api = preview.dashboard({ token });
     const listed = async () => (await api(request("/v1/queues/numbers/schedules"))).text();
     await drainInBackground(preview);
     await preview.scheduled();
@@ -75,7 +95,7 @@ describe.each(Object.entries(HOSTS))("on %s", (_, deployAs) => {
     const fix = 'add "staging" to the option timelines';
     expect(warnings).toEqual([expect.stringContaining(fix)]);
     await expect(preview.drain()).rejects.toThrow(fix);
-    expect((await preview.cron({ secret: "secret" })(request("/"))).status).toBe(503);
+    expect((await preview.cron({ secret: token })(request("/"))).status).toBe(503);
     const refused = await api(request("/v1/drain", "POST"));
     expect([refused.status, await refused.json()]).toMatchObject([503, { code: "not-configured" }]);
     expect((await api(request("/health"))).status).toBe(200);
@@ -140,7 +160,7 @@ describe("on Supabase", () => {
     const { jobs, seen } = await backlog(300, 5, 1);
     await drainInBackground(jobs);
     expect(seen.steps).toBeWithin(300, 334);
-    await jobs.dashboard({ token: "secret" })(request("/v1/drain", "POST"));
+    await jobs.dashboard({ token })(request("/v1/drain", "POST"));
     expect(seen.steps).toBeWithin(600, 667);
   });
 });
@@ -155,7 +175,7 @@ test("a drain in the background keeps to its budget, and refuses a wrong one at 
 
 test("on Vercel, a stream ends within a maxDuration of 60 seconds, and asks the browser back", async () => {
   process.env.VERCEL_REGION = "fra1";
-  const jobs = create({ queues, broker: database(), streamSecret: "secret" });
+  const jobs = create({ queues, broker: database(), streamSecret: "a-secret-for-this-test" });
   const { id } = await jobs.enqueue(numbers, 1);
   const response = await jobs.stream(request(`/?token=${await jobs.streamToken(numbers, id)}`));
   let text = "";

@@ -226,7 +226,6 @@ test("a reloaded copy of Eddy shares the connection, and replaces the worker", a
 });
 
 test("a branch on Deno Deploy runs jobs only if it is listed", async () => {
-  process.env.DENO_TIMELINE = "git-branch/staging";
   const waits = hostWaits();
   const options = {
     queues: [doubles],
@@ -235,6 +234,7 @@ test("a branch on Deno Deploy runs jobs only if it is listed", async () => {
   };
   const jobs = create(options);
   const { id } = await jobs.enqueue(doubles, 1);
+  process.env.DENO_TIMELINE = "git-branch/staging";
   jobs.drainInBackground();
   await Promise.all([...waits, jobs.scheduled()]);
   expect(await jobs.find(doubles, id)).toMatchObject({ state: "ready" });

@@ -196,7 +196,10 @@ test("a long-lived worker, a preview and testJobs ask for nothing", async () => 
   const preview = setUp().host;
   process.env.VERCEL_ENV = "preview";
   try {
-    await preview.request(inBackground(0));
+    await preview.request(async (jobs) => {
+      await expect(jobs.enqueue(tasks, 0)).rejects.toThrow("runs no jobs");
+      jobs.drainInBackground();
+    });
     await preview.pass(HOUR);
   } finally {
     delete process.env.VERCEL_ENV;

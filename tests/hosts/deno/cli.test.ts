@@ -13,6 +13,7 @@ import { holdingServer } from "../../surfaces/cli/holding_server.ts";
 import { type Ended, RunningCommand } from "../../surfaces/cli/process.ts";
 import { DENO, ROOT } from "./process.ts";
 
+const EDDY_TOKEN = "password";
 const HELD = "tests/surfaces/cli/held_worker.ts";
 /** The tasks may write only below the project's folder. */
 const folder = join(ROOT, ".eddy", `deno-cli-${process.pid}`);
@@ -61,7 +62,7 @@ function heldWorker(command: "worker" | "drain", broker: string, url: string, mo
   const { tasks } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
   return new RunningCommand([...tasks[command].command.split(" "), HELD, "--broker", broker, ...more], {
     cwd: ROOT,
-    env: { NO_COLOR: "1", EDDY_TEST_URL: url },
+    env: { NO_COLOR: "1", EDDY_TEST_URL: url, EDDY_TOKEN },
   });
 }
 
@@ -280,16 +281,20 @@ describe("stopping under load", () => {
 });
 
 describe("HTTP beside the worker", () => {
+  const headers = { authorization: `Bearer ${EDDY_TOKEN}` };
+
   test("enqueues jobs, reports health and metrics, drains, and ends with the worker", async () => {
     await using server = holdingServer();
     await using worker = heldWorker("worker", "memory:", server.url, ["--http", "0"]);
     const [url] = await worker.outputs(/http:\/\/127\.0\.0\.1:\d+/);
-    const sent = await fetch(`${url}/v1/queues/tasks/jobs`, { method: "POST", body: '{"n":7}' });
+    const sent = await fetch(`${url}/v1/queues/tasks/jobs`, { method: "POST", headers, body: '{"n":7}' });
     expect(sent.status).toBe(201);
     await server.came(1);
-    expect(await (await fetch(`${url}/metrics`)).text()).toContain('eddy_started_total{queue="tasks"} 1\n');
+    expect(await (await fetch(`${url}/metrics`, { headers })).text()).toContain(
+      'eddy_started_total{queue="tasks"} 1\n',
+    );
     expect((await fetch(`${url}/health`)).status).toBe(200);
-    expect((await fetch(`${url}/v1/nothing`)).status).toBe(404);
+    expect((await fetch(`${url}/v1/nothing`, { headers })).status).toBe(404);
     worker.signal("SIGTERM");
     await worker.outputs(/Stopping/);
     expect((await fetch(`${url}/health`)).status).toBe(503);
@@ -304,7 +309,7 @@ describe("HTTP beside the worker", () => {
     const [url] = await worker.outputs(/http:\/\/127\.0\.0\.1:\d+/);
     const enqueue = async (numbers: readonly number[]) => {
       for (const n of numbers) {
-        await fetch(`${url}/v1/queues/tasks/jobs`, { method: "POST", body: `{"n":${n}}` });
+        await fetch(`${url}/v1/queues/tasks/jobs`, { method: "POST", headers, body: `{"n":${n}}` });
       }
     };
     // The worker's two slots are filled first, so that the other jobs are left for the drain.
@@ -312,7 +317,9 @@ describe("HTTP beside the worker", () => {
     await server.came(2);
     await enqueue([3, 4, 5, 6]);
     const caller = new AbortController();
-    const drained = fetch(`${url}/v1/drain`, { method: "POST", signal: caller.signal }).catch(() => "gone");
+    const drained = fetch(`${url}/v1/drain`, { method: "POST", headers, signal: caller.signal }).catch(
+      () => "gone",
+    );
     await server.came(4);
     caller.abort();
     expect(await drained).toBe("gone");
@@ -320,7 +327,7 @@ describe("HTTP beside the worker", () => {
     const deadline = performance.now() + 20_000;
     let ready: number | undefined;
     while (ready !== 2 && performance.now() < deadline) {
-      const told = await (await fetch(`${url}/v1/queues`)).text();
+      const told = await (await fetch(`${url}/v1/queues`, { headers })).text();
       ready = Number(/"ready":(\d+)/.exec(told)?.[1]);
     }
     expect(ready).toBe(2);
@@ -328,7 +335,7 @@ describe("HTTP beside the worker", () => {
   });
 
   test("cuts off a request that hangs when the worker has stopped", async () => {
-    await using worker = task(["worker", "--broker", "memory:", "--http", "0"]);
+    await using worker = task(["worker", "--broker", "memory:", "--http", "0"], { env: { EDDY_TOKEN } });
     const [url] = await worker.outputs(/http:\/\/127\.0\.0\.1:\d+/);
     const { hostname, port } = new URL(url);
     const cut = Promise.withResolvers<void>();
@@ -339,7 +346,7 @@ describe("HTTP beside the worker", () => {
     });
     // The rest of its body never comes.
     socket.write(
-      `POST /v1/queues/emails/jobs HTTP/1.1\r\nhost: ${hostname}:${port}\r\ncontent-length: 100\r\n\r\n{`,
+      `POST /v1/queues/emails/jobs HTTP/1.1\r\nhost: ${hostname}:${port}\r\nauthorization: ${headers.authorization}\r\ncontent-length: 100\r\n\r\n{`,
     );
     await fetch(`${url}/health`);
     worker.signal("SIGTERM");

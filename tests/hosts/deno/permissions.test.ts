@@ -107,8 +107,10 @@ describe.each(Object.entries(DENOS))("Deno %s", (_, deno) => {
       EDDY_BROKER: "memory:",
       EDDY_TOKEN: "secret",
     });
-    await worker.outputs(/Serving HTTP/);
-    expect(worker.out).toContain("served without a token. Deno does not permit reading EDDY_TOKEN");
+    const [, url] = await worker.outputs(/Serving HTTP url=(\S+) /);
+    const refused = await fetch(`${url}/v1/queues`, { headers: { authorization: "Bearer secret" } });
+    expect(refused.status).toBe(503);
+    expect(await refused.text()).toContain("Deno does not permit reading EDDY_TOKEN");
     worker.signal("SIGTERM");
     await worker.ended();
   });

@@ -8,7 +8,7 @@ import { Invocations } from "../../../runtimes/workers/invocations.ts";
 import type { ConsumerObjectStub } from "../../../runtimes/workers/objects/consumer_object.ts";
 import { defineWorker, queue } from "../../../src/mod.ts";
 
-const TOKEN = "test-token";
+const TOKEN = "a-token-for-this-test";
 const sums = queue("sums", { body: v.number() });
 const definition = defineWorker({ queues: [sums.handle(() => {})] });
 

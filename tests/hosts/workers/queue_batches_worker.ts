@@ -26,11 +26,13 @@ function definition(env) {
   return createJobs({ queues, log() {} }).worker();
 }
 
-const warm = createQueueHandler({ definition });
+const warm = createQueueHandler({ definition, deadLetters: "dead_letter_queue" });
 
 export default {
   queue(batch, env, ctx) {
-    const handler = batch.messages[0].body.isCold ? createQueueHandler({ definition }) : warm;
+    const handler = batch.messages[0].body.isCold
+      ? createQueueHandler({ definition, deadLetters: "dead_letter_queue" })
+      : warm;
     return handler(batch, env, ctx);
   },
 };

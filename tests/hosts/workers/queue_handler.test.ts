@@ -144,7 +144,7 @@ describe("the outcome of a delivered job", () => {
     );
   });
 
-  test("is left to Cloudflare and logged if there is no queue for dead letters", async () => {
+  test("is left to Cloudflare and logged if the consumer has a dead_letter_queue", async () => {
     const { retryMessages, explicitAcks } = await deliver("left", ["dead", "return"]);
     expect({ retryMessages, explicitAcks }).toEqual({
       retryMessages: [{ msgId: "dead", delaySeconds: 0 }],
@@ -154,9 +154,31 @@ describe("the outcome of a delivered job", () => {
       expect.objectContaining({
         level: "error",
         job: "dead",
-        message: expect.stringContaining("max_retries"),
       }),
     );
+  });
+
+  test("is reported if deadLetters returns no binding, and the other jobs still run", async () => {
+    const verdicts: string[] = [];
+    const logged: string[] = [];
+    const messages = ["bad", "good"].map((id) => ({
+      id,
+      body: id,
+      attempts: 1,
+      timestamp: new Date(),
+      ack: () => verdicts.push(`ack ${id}`),
+      retry: () => verdicts.push(`retry ${id}`),
+    }));
+    const jobs = queue("jobs").handle((job) => (job.body === "bad" ? job.deadLetter("bad") : undefined));
+    const log = (_, text) => logged.push(text);
+    const consume = createQueueHandler({
+      definition: defineWorker({ queues: [jobs] }),
+      deadLetters: () => undefined,
+      log,
+    });
+    await consume({ queue: "jobs", messages }, {}, { waitUntil() {} });
+    expect(verdicts.sort()).toEqual(["ack good", "retry bad"]);
+    expect(logged).toContainEqual(expect.stringContaining("deadLetters returned no binding"));
   });
 
   test("is a retry if the invocation has no requests left, and never an ack", async () => {
@@ -206,7 +228,15 @@ test("what Cloudflare Queues cannot do is refused by name", async () => {
 
 describe("a Worker does not start", () => {
   const emails = queue("emails");
-  const start = (worker: WorkerDefinition) => () => createQueueHandler({ definition: worker });
+  const start = (worker: WorkerDefinition) => () =>
+    createQueueHandler({ definition: worker, deadLetters: "dead_letter_queue" });
+
+  test.each([undefined, "dead-emails"])("with %p as the place of its dead letters", (deadLetters) => {
+    const definition = () => defineWorker({ queues: [emails.handle(() => {})] });
+    expect(() => createQueueHandler({ definition, deadLetters })).toThrow(
+      /deadLetters.+Cloudflare deletes failed jobs/,
+    );
+  });
 
   test("with options that Cloudflare Queues lacks", () => {
     const refused: HandlerOptions[] = [

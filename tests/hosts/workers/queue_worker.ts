@@ -105,7 +105,7 @@ export const definition = defineWorker({
 const runJobs = createQueueHandler<Env>({
   definition,
   maxRetries: 4,
-  deadLetters: (env, name) => (name === "left" ? undefined : env.DEAD),
+  deadLetters: (env, name) => (name === "left" ? "dead_letter_queue" : env.DEAD),
   queueNames: { "jobs-staging": "jobs" },
   log: (level, message, fields) => {
     seen.push({ level, message, ...fields });

@@ -38,5 +38,8 @@ export default {
     return Response.json(null);
   },
   scheduled: jobs.scheduled,
-  queue: createQueueHandler({ definition: () => createJobs({ queues: [mails], context }).worker() }),
+  queue: createQueueHandler({
+    definition: () => createJobs({ queues: [mails], context }).worker(),
+    deadLetters: "dead_letter_queue",
+  }),
 };

@@ -110,7 +110,9 @@ const FRAMEWORKS = {
 };
 
 const page = pageAt(FRAMEWORKS_PAGE);
-const SECRETS = { EDDY_TOKEN: "token", CRON_SECRET: "secret" };
+const TOKEN = "a-token-for-this-test";
+// Some frameworks' servers set NODE_ENV to production.
+const SECRETS = { EDDY_TOKEN: TOKEN, CRON_SECRET: "secret", EDDY_BROKER: "sqlite:eddy.sqlite" };
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 const QUEUES = "/admin/jobs/v1/queues";
 
@@ -139,7 +141,7 @@ function observedJobs(): string {
 async function enqueue({ url }, to: string) {
   const response = await fetch(
     `${url}${QUEUES}/emails/jobs`,
-    jsonPost({ to }, { authorization: "Bearer token" }),
+    jsonPost({ to }, { authorization: `Bearer ${TOKEN}` }),
   );
   expect(response.status, await response.text()).toBe(201);
 }
@@ -223,7 +225,7 @@ describe.each(Object.entries(FRAMEWORKS))(
 
       expect((await app.get(QUEUES)).status).toBe(401);
       const { page: tab } = await openPage(browser, `${app.url}/admin/jobs`);
-      await tab.locator("input[name=token]").fill("token");
+      await tab.locator("input[name=token]").fill(TOKEN);
       await tab.keyboard.press("Enter");
       await (await tab.waitForSelector("table a::-p-text(emails)"))?.press("Enter");
       await tab.locator("xpath/.//button[normalize-space(.)='Pause']").click();
@@ -237,11 +239,11 @@ describe.each(Object.entries(FRAMEWORKS))(
     });
 
     test("a reload in development replaces the worker", async () => {
-      await project.write({ ".env": "EDDY_TOKEN=token\n" });
+      await project.write({ ".env": `EDDY_TOKEN=${TOKEN}\n` });
       // The commands of SvelteKit and Nuxt load the file. In CI, Nuxt would skip its close hooks.
       await using app = await project.serve(`exec env -u CI ${dev}`, /watch/.test(dev) ? SECRETS : {});
       const isUp = () =>
-        app.get(QUEUES, "token").then(
+        app.get(QUEUES, TOKEN).then(
           ({ ok }) => ok,
           () => false,
         );
@@ -269,7 +271,7 @@ describe.each(Object.entries(FRAMEWORKS))(
           await project.write({ [shared]: observedJobs() });
           await project.run(build);
           await using app = await project.serve(`exec ${start}`, SECRETS);
-          const stream = await app.get("/admin/jobs/v1/events", "token");
+          const stream = await app.get("/admin/jobs/v1/events", TOKEN);
           expect(stream.status).toBe(200);
           const socket = await beginRequest(app);
           let hasEnded = false;

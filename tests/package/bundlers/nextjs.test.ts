@@ -58,7 +58,9 @@ test.each(BUNDLERS)(
   "%s: runs a job, and shows the dashboard behind the app's login",
   async (bundler) => {
     await using target = await scratch();
-    await using app = await deploy(bundler, target.file("app"));
+    await using app = await deploy(bundler, target.file("app"), {
+      EDDY_BROKER: `sqlite:${target.file("jobs.sqlite")}`,
+    });
     await app.signUp("/api/signup", ADA);
     for (const body of INVALID_BODIES)
       expect((await fetch(`${app.url}/api/signup`, jsonPost(body))).status).toBe(400);

@@ -76,7 +76,7 @@ test("so does the recipe", async () => {
 
   const env = cleanEnv({
     DATABASE_URL: postgres.url,
-    EDDY_TOKEN: "secret",
+    EDDY_TOKEN: "a-token-for-this-test",
     DENO_DEPLOY: "true",
     DENO_TIMELINE: "production",
     DENO_SERVE_ADDRESS: "tcp:127.0.0.1:0",
@@ -87,6 +87,6 @@ test("so does the recipe", async () => {
   const response = await fetch(`${url}/signup`, { method: "POST", body: "Ada" });
   expect(await response.text(), app.err).toContain('"id"');
   await app.outputs(/Welcome, Ada!/);
-  const headers = { authorization: "Bearer secret" };
+  const headers = { authorization: "Bearer a-token-for-this-test" };
   expect(await (await fetch(`${url}/admin/jobs/v1/queues`, { headers })).text()).toContain("emails");
 });

@@ -19,7 +19,7 @@ import { RunningCommand, scratch } from "../../surfaces/cli/process.ts";
 
 setDefaultTimeout(600_000);
 
-const TOKEN = "a-long-secret";
+const TOKEN = "a-secret-that-is-long-enough";
 const SYSTEM = "sh bash env git cp findmnt mount unshare".split(" ");
 const RUNTIMES = {
   Bun: {
@@ -216,11 +216,9 @@ describe.each(Object.entries(RUNTIMES))("%s", (runtime, { programs, add, run, sa
     },
   );
 
-  test("without a broker, it asks for one, and can be stopped while it waits", async () => {
+  test("without a broker, it asks for one", async () => {
     await using app = contain(command, { PORT: "0" });
-    await app.outputs(/Set EDDY_BROKER.+Cannot open/s);
-    app.signal("SIGTERM");
-    expect((await app.ended()).code).toBe(0);
+    expect(await app.ended()).toMatchObject({ code: 1, err: expect.stringContaining("Set EDDY_BROKER") });
   });
 
   test("`start` serves index.ts after the guide's change", async () => {

@@ -12,7 +12,7 @@ const ROOT = resolve(import.meta.dir, "../../..");
 const PARTS = "src adapters runtimes examples tools/dev_vars.js tests/package.json dist".split(" ");
 const SETTINGS = "package.json deno.json tsconfig.json bunfig.toml wrangler.toml".split(" ");
 const EMAIL = '{"to":"ada@example.com","subject":"Hello"}';
-const TOKEN = "a-token";
+const TOKEN = "a-token-for-this-test";
 
 const clone = await scratch();
 beforeAll(() => {
@@ -127,11 +127,10 @@ test("Deno takes every entry from the source", async () => {
 test("a list in Deno's --allow-env without EDDY_TOKEN is named", async () => {
   const flags =
     "--no-prompt --allow-net --allow-read=. --allow-env=EDDY_BROKER*,EDDY_NATS_*,EDDY_HTTP_*,UPSTASH_*";
-  await using command = start(
-    `deno run ${flags} runtimes/deno/main.ts worker --broker memory: --http 0.0.0.0:0`,
-  );
-  const fault = "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env";
-  expect(await command.ended()).toMatchObject({ code: 2, err: expect.stringContaining(fault) });
+  await using worker = serve(`deno run ${flags} runtimes/deno/main.ts worker --broker memory: --http 0`);
+  const [, url] = await worker.outputs(/Serving HTTP url=(\S+) /);
+  const { error } = await (await fetch(`${url}/v1/queues`)).json();
+  expect(error).toContain("Deno does not permit reading EDDY_TOKEN. Add it to --allow-env");
 });
 
 test("wrangler dev runs the example and its dashboard after npm ci alone", async () => {
@@ -142,7 +141,8 @@ test("wrangler dev runs the example and its dashboard after npm ci alone", async
   const post = async (body: string) => (await fetch(`${origin}/emails`, { method: "POST", body })).status;
   expect([await post('{"to":"nobody"}'), await post("no JSON"), await post(EMAIL)]).toEqual([400, 400, 202]);
   await wrangler.outputs(/E-mail sent/);
-  await expectDashboard(`${origin}/`, "dev");
+  const [, token] = /^EDDY_TOKEN=(.{16,})$/m.exec(await Bun.file(clone.file(".dev.vars")).text());
+  await expectDashboard(`${origin}/`, token);
 });
 
 test("npm ci leaves a user's .dev.vars alone, and writes none into a dependency", async () => {

@@ -16,21 +16,17 @@ const UPSTASH = { UPSTASH_REDIS_REST_URL: "https://up.example/", UPSTASH_REDIS_R
 describe("the broker", () => {
   const redis = (url: string, token: string): BrokerSpec => ({ kind: "redis", url, token });
   const sqlite = (file: string): BrokerSpec => ({ kind: "sqlite", file });
+  const byDefault: BrokerSpec = { kind: "sqlite", file: "eddy.sqlite", isDefault: true };
   const choices: [string, string | undefined, Record<string, string>, BrokerSpec][] = [
-    ["the default", undefined, {}, sqlite("eddy.sqlite")],
-    [
-      "empty variables are none",
-      undefined,
-      { EDDY_BROKER: "", UPSTASH_REDIS_REST_URL: "" },
-      sqlite("eddy.sqlite"),
-    ],
+    ["the default", undefined, {}, byDefault],
+    ["empty variables are none", undefined, { EDDY_BROKER: "", UPSTASH_REDIS_REST_URL: "" }, byDefault],
     ["Upstash's variables", undefined, UPSTASH, redis("https://up.example", "up")],
     ["EDDY_BROKER before Upstash's", undefined, { ...UPSTASH, EDDY_BROKER: "memory:" }, { kind: "memory" }],
     ["the flag before EDDY_BROKER", "sqlite:a/b.db", { EDDY_BROKER: "memory:" }, sqlite("a/b.db")],
     ["Vercel's variables", undefined, VERCEL, redis("https://kv.example", "kv")],
     ["Upstash's before Vercel's", undefined, { ...VERCEL, ...UPSTASH }, redis("https://up.example", "up")],
-    ["not Vercel's on a laptop", undefined, { ...VERCEL, VERCEL_REGION: "" }, sqlite("eddy.sqlite")],
-    ["nor in vercel dev", undefined, { ...VERCEL, VERCEL_REGION: "dev1" }, sqlite("eddy.sqlite")],
+    ["not Vercel's on a laptop", undefined, { ...VERCEL, VERCEL_REGION: "" }, byDefault],
+    ["nor in vercel dev", undefined, { ...VERCEL, VERCEL_REGION: "dev1" }, byDefault],
     ["Vercel's token for its URL", "https://kv.example", VERCEL, redis("https://kv.example", "kv")],
     ["its token", "https://x.example/p", { EDDY_BROKER_TOKEN: "t" }, redis("https://x.example/p", "t")],
     [

@@ -50,7 +50,12 @@ test.each([
     const wrangler = new RunningCommand(line.split(" "), { cwd, env });
     try {
       const [, origin] = await wrangler.outputs(/Ready on (\S+)\n/);
-      const request = { method: "POST", headers: { authorization: "Bearer dev" }, body: '{"name":"Ada"}' };
+      const [, token] = /^EDDY_TOKEN=(.{16,})$/m.exec(await Bun.file(project.file(".dev.vars")).text());
+      const request = {
+        method: "POST",
+        headers: { authorization: `Bearer ${token}` },
+        body: '{"name":"Ada"}',
+      };
       expect((await fetch(`${origin}/v1/queues/greetings/jobs`, request)).ok).toBe(true);
       await wrangler.outputs(/Hello, Ada!/);
     } finally {

@@ -158,9 +158,15 @@ test("if keys are flushed under a running worker, it exits with 1 and a message"
   try {
     await using server = holdingServer();
     const env = { ...reach(own.gateway.url), EDDY_TEST_URL: server.url };
-    await using worker = startEddy(["worker", HELD, "--http", "0"], { env });
+    await using worker = startEddy(["worker", HELD, "--http", "0"], {
+      env: { ...env, EDDY_TOKEN: "secret" },
+    });
     const [, url] = await worker.outputs(/ url=(\S+)/);
-    await fetch(`${url}/v1/queues/tasks/jobs`, { method: "POST", body: '{"n":1,"x":"hush"}' });
+    await fetch(`${url}/v1/queues/tasks/jobs`, {
+      method: "POST",
+      headers: { authorization: "Bearer secret" },
+      body: '{"n":1,"x":"hush"}',
+    });
     await server.came(1);
     await own.server.command("FLUSHALL");
     server.answer();

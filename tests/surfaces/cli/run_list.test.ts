@@ -24,8 +24,9 @@ const STEP = "it's \x1b[1m";
 describe.each(["a broker", "the API"])("through %s", (way) => {
   const cleanup = new AsyncDisposableStack();
   let cwd = "";
+  const env = { EDDY_TOKEN: "secret" };
   let target: string[] = [];
-  const run = (...args: string[]) => eddy([...args, ...target], { cwd });
+  const run = (...args: string[]) => eddy([...args, ...target], { cwd, env });
   const list = async (...args: string[]): Promise<{ runs: ListedRun[]; cursor?: string }> =>
     JSON.parse((await run("runs", ...args, "--json")).out);
   const ids = async (...args: string[]) => (await list(...args)).runs.map(({ id }) => id);
@@ -36,18 +37,18 @@ describe.each(["a broker", "the API"])("through %s", (way) => {
   const paste = (out: string) => {
     const line = out.trim().split("\n").at(-1)!;
     const command = START.bun.join(" ") + line.slice(line.indexOf(" runs "));
-    return new RunningCommand(["bash", "-c", command], { cwd }).ended();
+    return new RunningCommand(["bash", "-c", command], { cwd, env }).ended();
   };
 
   beforeAll(async () => {
     cwd = cleanup.use(await scratch({ "worker.ts": WORKER })).path;
-    const worker = cleanup.use(startEddy(["worker", "--http=0"], { cwd }));
+    const worker = cleanup.use(startEddy(["worker", "--http=0"], { cwd, env }));
     const url = (await worker.outputs(/url=(http:\S+)/))[1]!;
     target = way === "the API" ? ["--url", url] : [];
     await run("enqueue", "orders", '"good"', "--id=good", "--tag=customer 42", "--tag=eu");
     await run("enqueue", "orders", '"bad"', "--id=bad", "--tag=customer 42", "--key=k");
     await run("enqueue", "orders", '"undo"', "--id=undo");
-    await eddy(["enqueue", "asks", "--ids=ask", "--tag=eu", ...target], { cwd, input: "1\n" });
+    await eddy(["enqueue", "asks", "--ids=ask", "--tag=eu", ...target], { cwd, env, input: "1\n" });
     await run("enqueue", "others", "1", "--id=other");
     for (const [state, count] of Object.entries({ done: 1, failed: 2, waiting: 1, sleeping: 1 }))
       await reaches(count, `--state=${state}`);

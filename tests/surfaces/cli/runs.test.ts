@@ -15,20 +15,23 @@ const WORKER = `${IMPORT_EDDY}
 test.each(["a broker", "the API"])("through %s", async (way) => {
   await using folder = await scratch({ "worker.ts": WORKER });
   const cwd = folder.path;
-  await using worker = startEddy(["worker", "--http=0"], { cwd });
+  const env = { EDDY_TOKEN: "secret" };
+  const headers = { authorization: "Bearer secret" };
+  await using worker = startEddy(["worker", "--http=0"], { cwd, env });
   const url = (await worker.outputs(/url=(http:\S+)/))[1]!;
   const jobs = new URL("/v1/queues/orders/jobs", url);
   /** Returns the exit code and all output. */
   const run = async (command: string, ...args: string[]) => {
     const target = way === "the API" ? ["--url", url] : [];
-    const { code, out, err } = await eddy([command, "orders", ...args, ...target], { cwd });
+    const { code, out, err } = await eddy([command, "orders", ...args, ...target], { cwd, env });
     return `${code} ${out}${err}`;
   };
   const reaches = async (id: string, status: string) => {
-    while ((await (await fetch(`${jobs}/${id}`)).json()).run.status !== status) await Bun.sleep(10);
+    while ((await (await fetch(`${jobs}/${id}`, { headers })).json()).run.status !== status)
+      await Bun.sleep(10);
   };
   for (const id of ["good", "bad"])
-    await fetch(jobs, { method: "POST", body: `"${id}"`, headers: { "eddy-id": id } });
+    await fetch(jobs, { method: "POST", body: `"${id}"`, headers: { ...headers, "eddy-id": id } });
 
   await reaches("good", "sleeping");
   expect(await run("pause", "good")).toBe("0 Asked to pause good, which was sleeping\n");

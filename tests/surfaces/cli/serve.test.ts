@@ -261,16 +261,24 @@ test("only --http names a host, and it overrides PORT", async () => {
 });
 
 test.each([
-  ["--http 0.0.0.0", {}, 1],
-  ["--http 0.0.0.0", { EDDY_BROKER: "sqlite:eddy.sqlite" }, 0],
-  ["--http 127.0.0.1", {}, 0],
-])("with %s and %j, the default file gets %d warnings", async (flags, env, count) => {
+  ["--http 0.0.0.0", { EDDY_BROKER: "sqlite:eddy.sqlite" }],
+  ["--http 127.0.0.1", {}],
+])("with %s and %j, the app starts", async (flags, env) => {
   await using app = await project();
-  const { server, url, port } = await app.serve(flags, env);
+  const { url, port } = await app.serve(flags, env);
   expect(url).toBe(`http://${flags.split(" ")[1]}:${port}`);
   expect(port).not.toBe(8787);
-  expect(server.out.split("which a container loses").length - 1).toBe(count);
 });
+
+test.each(["serve index.ts --wait --http 0.0.0.0", "worker --wait --http 0.0.0.0:0"])(
+  "`%s` refuses the default file",
+  async (line) => {
+    await using app = await project();
+    const { code, err } = await app.start(line).ended();
+    expect(code).toBe(1);
+    expect(err).toContain("only for development, but --http is a public address");
+  },
+);
 
 test.each(["", " --wait"])("a broker that cannot be opened ends `serve%s`", async (flag) => {
   await using app = await project();

@@ -209,10 +209,6 @@ describe("invalid usage exits with 2, says what is wrong and points to --help", 
     [["stats", "--worker", "nowhere.ts"], "Invalid --worker: nowhere.ts does not exist\n"],
     [["dead", "emails", "--worker", "."], "Invalid --worker: . is a folder\n"],
     [
-      ["worker", EXAMPLE, "--http", "0.0.0.0:0", "--broker", "memory:"],
-      "Missing EDDY_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1\n",
-    ],
-    [
       ["worker", EXAMPLE, "--http", "x:y", "--broker", "memory:"],
       'Invalid address "x:y": expected PORT or HOST:PORT, such as 127.0.0.1:8787\n',
     ],

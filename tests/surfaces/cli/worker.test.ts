@@ -7,7 +7,7 @@ import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const HELD = join(ROOT, "tests/surfaces/cli/held_worker.ts");
-const SECRET = "hush-5d1e";
+const SECRET = "hush-5d1e-8c07-41ab";
 
 /**
  * Creates a folder whose queue `tasks` has jobs 0 to `count - 1`, and a server that decides when each job
@@ -228,7 +228,9 @@ describe("drain", () => {
 });
 
 describe("HTTP next to the worker", () => {
-  async function serving(args: string[], env: Record<string, string> = {}) {
+  const headers = { authorization: `Bearer ${SECRET}` };
+
+  async function serving(args: string[], env: Record<string, string> = { EDDY_TOKEN: SECRET }) {
     const server = holdingServer();
     const worker = startEddy(["worker", HELD, "--broker", "memory:", ...args], {
       env: { EDDY_TEST_URL: server.url, ...env },
@@ -248,11 +250,11 @@ describe("HTTP next to the worker", () => {
   test("enqueues jobs, reports health and metrics, and ends with the worker", async () => {
     await using up = await serving(["--http", "0"]);
     expect(up.url).toStartWith("http://127.0.0.1:");
-    const sent = await fetch(`${up.url}/v1/queues/tasks/jobs`, { method: "POST", body: '{"n":7}' });
+    const sent = await fetch(`${up.url}/v1/queues/tasks/jobs`, { method: "POST", headers, body: '{"n":7}' });
     expect(sent.status).toBe(201);
     await up.server.came(1);
     expect(up.server.asked).toEqual(["7"]);
-    expect(await (await fetch(`${up.url}/metrics`)).text()).toContain(
+    expect(await (await fetch(`${up.url}/metrics`, { headers })).text()).toContain(
       'eddy_started_total{queue="tasks"} 1\n',
     );
     expect((await fetch(`${up.url}/health`)).status).toBe(200);
@@ -269,14 +271,14 @@ describe("HTTP next to the worker", () => {
     await using up = await serving(["--http", "0"]);
     const enqueue = async (...numbers: number[]) => {
       for (const n of numbers) {
-        await fetch(`${up.url}/v1/queues/tasks/jobs`, { method: "POST", body: `{"n":${n}}` });
+        await fetch(`${up.url}/v1/queues/tasks/jobs`, { method: "POST", headers, body: `{"n":${n}}` });
       }
     };
     // The worker's two slots are filled first, so that the other jobs are left for the drain.
     await enqueue(1, 2);
     await up.server.came(2);
     await enqueue(3, 4, 5, 6);
-    const drained = fetch(`${up.url}/v1/drain`, { method: "POST" });
+    const drained = fetch(`${up.url}/v1/drain`, { method: "POST", headers });
     await up.server.came(4);
     up.worker.signal("SIGTERM");
     await up.worker.outputs(/Stopping/);
@@ -292,7 +294,7 @@ describe("HTTP next to the worker", () => {
     const url = `${up.url.replace("0.0.0.0", "127.0.0.1")}/v1/queues`;
     const refused = await fetch(url);
     expect([refused.status, await refused.text()]).toEqual([401, expect.stringContaining("EDDY_TOKEN")]);
-    expect((await fetch(url, { headers: { authorization: `Bearer ${SECRET}` } })).status).toBe(200);
+    expect((await fetch(url, { headers })).status).toBe(200);
   });
 
   test("with a token rejects callers without it, and never shows it", async () => {
@@ -323,18 +325,32 @@ describe("HTTP next to the worker", () => {
     const endless = new ReadableStream<Uint8Array>({
       pull: (controller) => controller.enqueue(new Uint8Array(1_000)),
     });
-    const answer = await fetch(`${up.url}/v1/queues/tasks/jobs`, { method: "POST", body: endless });
+    const answer = await fetch(`${up.url}/v1/queues/tasks/jobs`, { method: "POST", headers, body: endless });
     expect([answer.status, await answer.json()]).toMatchObject([413, { code: "too-large" }]);
   });
 
-  test("rejects web pages from other origins", async () => {
-    await using up = await serving(["--http", "0"]);
-    for (const origin of ["https://evil.example", "http://localhost:3000"]) {
-      const init = { method: "POST", body: '{"states":["ready"]}', headers: { Origin: origin } };
-      expect((await fetch(`${up.url}/v1/queues/tasks/clear`, init)).status).toBe(403);
-    }
-    const rebound = await fetch(`${up.url}/v1/queues`, { headers: { Host: "evil.example" } });
-    expect(rebound.status).toBe(403);
+  test.each(["127.0.0.1:0", "0.0.0.0:0"])(
+    "without a token, %s serves only the health check",
+    async (address) => {
+      await using up = await serving(["--http", address], {});
+      const url = up.url.replace("0.0.0.0", "127.0.0.1");
+      expect(await (await fetch(`${url}/health`)).json()).toEqual({ status: "ok" });
+      const reads = ["/v1/queues", "/metrics", "/dashboard/", "/v1/stream"].map((path) => fetch(url + path));
+      const enqueue = fetch(`${url}/v1/queues/tasks/jobs`, { method: "POST", body: '{"n":1}' });
+      for (const response of await Promise.all([...reads, enqueue])) {
+        expect(response.status).toBe(503);
+        expect((await response.json()).error).toBe("The dashboard and the API are closed. Set EDDY_TOKEN");
+      }
+    },
+  );
+
+  test("on a public address, a short token opens nothing", async () => {
+    await using up = await serving(["--http", "0.0.0.0:0"], { EDDY_TOKEN: "dev" });
+    const url = up.url.replace("0.0.0.0", "127.0.0.1");
+    const refused = await fetch(`${url}/v1/queues`, { headers: { authorization: "Bearer dev" } });
+    expect(refused.status).toBe(503);
+    expect((await refused.json()).error).toContain("too short for production (--http is a public address)");
+    expect((await fetch(`${url}/health`)).status).toBe(200);
   });
 
   test("exits with a message if the port is taken, even by another worker", async () => {

@@ -7,8 +7,8 @@ import { eddy } from "../cli/process.ts";
 import { ask, definitionOf, expectRefusal, memoryBroker, openApp, platform, post } from "./fixture.ts";
 
 const EXAMPLE = new URL("../../../examples/worker.ts", import.meta.url).pathname;
-const TOKEN = "hush-1f0c2a";
-const READ_TOKEN = "hush-see-77d1";
+const TOKEN = "hush-1f0c2a-55e0-9d";
+const READ_TOKEN = "hush-see-77d1-03bc";
 const FULL = { Authorization: `Bearer ${TOKEN}` };
 const ONLY_READ = { Authorization: `Bearer ${READ_TOKEN}` };
 
@@ -81,7 +81,7 @@ test("a read token that could not work is refused, and never shown", async () =>
   );
   expect(made({ readToken: "two words" })).toThrow("expected printable ASCII without spaces");
   expect(made({ readToken: "" })).toThrow("expected printable ASCII without spaces");
-  expect(made({ readToken: READ_TOKEN, requireToken: false })).toThrow("everyone has full access");
+  expect(made({ readToken: READ_TOKEN, requireToken: false })).toThrow("no token for full access");
 
   const env = { EDDY_HTTP_READ_TOKEN: READ_TOKEN };
   const ended = await eddy(["worker", EXAMPLE, "--http", "0", "--broker", "memory:"], { env });

@@ -111,11 +111,11 @@ test("a Worker without the address of its Redis names the variable and the file 
   const handler = createWorkersHandler<{ url: string }>({
     definition: definitionOf(),
     broker: ({ url }) => new RedisBroker({ url, token: "hush" }),
-    token: () => "token",
+    token: () => "a-token-for-this-test",
     log: (...line) => lines.push(line),
   });
   const request = new Request("https://queue.example/v1/queues", {
-    headers: { Authorization: "Bearer token" },
+    headers: { Authorization: "Bearer a-token-for-this-test" },
   });
   const response = await handler.fetch(request, { url: "" }, { waitUntil: () => {} });
   expect(response.status).toBe(503);
