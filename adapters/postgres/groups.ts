@@ -14,7 +14,7 @@ export function groupRow(group: NewGroup, bodies: Bodies): object {
     outer_group: group.outer,
     target: queue,
     job_id: job.id,
-    job: bodies.add([job], dedupeWindowMs)[0],
+    job: bodies.addFollowUps([job], dedupeWindowMs)[0],
     source: JSON.stringify(group),
   };
 }

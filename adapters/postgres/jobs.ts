@@ -14,6 +14,7 @@ import type {
   RawBody,
   Signal,
 } from "../../src/broker.ts";
+import { withoutTakenId } from "../kit/core.ts";
 import { type Level, levelOf, priorityOf } from "../kit/levels.ts";
 
 const encoder = new TextEncoder();
@@ -61,6 +62,15 @@ export class Bodies {
         start,
         size: part.length,
       };
+    });
+  }
+
+  /** The same for jobs that have no caller to answer. `standIn` is used if another key holds a job's id. */
+  addFollowUps(jobs: readonly NewJob[], windowMs: number): object[] {
+    return this.add(jobs, windowMs).map((row, at) => {
+      const job = jobs[at] as NewJob;
+      if (!job.dedupe || job.key === undefined) return row;
+      return { ...row, standIn: { id: withoutTakenId(job).id, dedupe: wholeMs(windowMs) } };
     });
   }
 

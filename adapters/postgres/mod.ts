@@ -108,6 +108,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
   "unseenSignals",
   "urgentSignals",
   "replacesDone",
+  "keyedIds",
 ]);
 
 /**

@@ -86,12 +86,19 @@ interface Exchanged {
   readonly unseen?: readonly number[] | null;
   /** True if each of those settlements took effect in this call. Left out before version 7. */
   readonly isWhole?: boolean;
+  /** The follow-ups that were plain duplicates, each as `QUEUE|ID`. */
+  readonly duplicates?: readonly string[] | null;
   readonly renewed: readonly RenewResult[] | null;
   readonly nextMs: number | null;
   readonly history: readonly string[] | null;
   readonly records: RecordSummary | null;
   /** From 0 to 1. */
   readonly random: number;
+}
+
+function readDuplicate(text: string): { queue: string; id: string } {
+  const [queue = "", id = ""] = text.split("|");
+  return { queue, id };
 }
 
 /** A queue in a database. Each verb is one call of a function there, so it is one transaction. */
@@ -178,7 +185,11 @@ export class PostgresQueue implements BrokerQueue {
       jobs: bodies.add(jobs, dedupeWindowMs),
     };
     const duplicates = new Set((await this.#call<number[]>("enqueue", args, { bodies })).reply);
-    return jobs.map(({ id }, at) => ({ id, duplicate: duplicates.has(at) }));
+    return jobs.map(({ id }, at) => ({
+      id,
+      duplicate: duplicates.has(at),
+      ...(duplicates.has(-1 - at) && { isHeldByOtherKey: true }),
+    }));
   }
 
   async claim(claim: ClaimRequest): Promise<ClaimReply> {
@@ -331,7 +342,7 @@ export class PostgresQueue implements BrokerQueue {
 
   async writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {
     const bodies = new Bodies();
-    const args = { writes, jobs: bodies.add(jobs, this.#settings.dedupeWindowMs) };
+    const args = { writes, jobs: bodies.addFollowUps(jobs, this.#settings.dedupeWindowMs) };
     return (await this.#call<boolean>("writeRecords", args, { name: "write_records", bodies })).reply;
   }
 
@@ -366,7 +377,7 @@ export class PostgresQueue implements BrokerQueue {
   async moveIn({ id, jobs }: MovedBatch): Promise<number> {
     if (jobs.some(({ signals, wait }) => signals ?? wait)) await this.#assertStoresSignals("moveIn");
     const bodies = new Bodies();
-    const added = bodies.add(
+    const added = bodies.addFollowUps(
       jobs.map((job) => ({ ...job, delayMs: 0 })),
       this.#settings.dedupeWindowMs,
     );
@@ -443,6 +454,7 @@ export class PostgresQueue implements BrokerQueue {
       settled: joinResults(request.settle, results),
       renewed: renewed ?? [],
       hasKept: reply.isWhole,
+      ...(reply.duplicates?.length && { duplicates: reply.duplicates.map(readDuplicate) }),
       ...(reply.history && { history: reply.history }),
     };
     if (claim === undefined) return done;

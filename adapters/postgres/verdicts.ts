@@ -103,7 +103,7 @@ export function verdictArgumentOf({ delivery, verdict }: Settlement, bodies: Bod
 function followUpOf({ queue, job, dedupeWindowMs, group }: FollowUp, bodies: Bodies): object {
   return {
     queue,
-    jobs: bodies.add([job], dedupeWindowMs),
+    jobs: bodies.addFollowUps([job], dedupeWindowMs),
     opens: job.opens && groupRow(job.opens, bodies),
     ...(group && { group: group.id, size: group.size, rememberMs: REMEMBER_GROUP_MS }),
   };

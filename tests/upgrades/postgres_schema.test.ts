@@ -212,14 +212,11 @@ describe.each(sized(["2f20e1ae", "87c04888"], COMMITS))("the schema of %s", (com
 
   test("lets old workers go on while the upgrade waits for a transaction", async () => {
     const old = await openOld();
-    const isOnlyFunctions = (await version()) >= 5;
     let upgrade: Promise<unknown> | undefined;
     await sql.begin(async (tx) => {
       await put(new OldBroker({ client: sql }).within(tx).queue("jobs", SETTINGS), "slow");
       upgrade = opened(new PostgresBroker({ client: sql }));
-      // From version 5 on, no table changes, so the upgrade need not wait.
-      if (isOnlyFunctions) await upgrade;
-      else while ((await tx`select from pg_locks where not granted`).length === 0) await Bun.sleep(5);
+      while ((await tx`select from pg_locks where not granted`).length === 0) await Bun.sleep(5);
       expect(ids(await drain(old))).toEqual(["old"]);
     });
     await upgrade;

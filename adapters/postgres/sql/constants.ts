@@ -2,7 +2,7 @@
  * The version of the schema. Increase it with every change of the SQL, or existing databases keep their old
  * functions. A change of the tables also needs a step in `migration.ts`.
  */
-export const SCHEMA_VERSION = 10;
+export const SCHEMA_VERSION = 11;
 
 /**
  * The oldest version whose workers can use this schema. Older ones refuse to start, so increasing it rules

@@ -26,7 +26,8 @@ begin
   if _job.turn = 0 then perform eddy.call_next(_queue, _job.key, _now); end if;
 end $$;
 
--- Adds jobs. Returns the positions of those whose id is taken. Locks no existing job, and not the queue.
+-- Adds jobs. Returns the positions of those whose id is taken. If another key holds the id at position P, the
+-- list also has -1 - P. Locks no existing job, and not the queue.
 -- It may wait for a producer's transaction, so workers call eddy.add_or_park.
 create or replace function eddy.add(_queue eddy.queues, _jobs jsonb, _bodies bytea, _now bigint)
 returns int[] language plpgsql as $$
@@ -37,20 +38,22 @@ declare
   _replaced int[] := '{}';
   _job eddy.new_job;
   _last eddy.new_job;
+  _is_other boolean;
 begin
   -- In the order of their ids, so that two enqueues do not wait for each other.
   for _job in select * from unnest(_new) where dedupe is not null order by id, at loop
-    if _job.latest and _job.id = _last.id and _last.dedupe = -1 then
+    _is_other := case
+      -- The jobs of this enqueue are not in the table yet.
+      when _job.id = _last.id then (_job.key <> _last.key) is true
+      when _jobs->_job.at ? 'replacesDone'
+        then eddy.try_done_id(_queue, _job.id, _job.key, (_jobs->_job.at->>'replacesDone')::bigint, _now)
+      when _job.dedupe >= 0 then eddy.try_id(_queue.n, _job.id, _job.key, _now)
+      else eddy.try_unique_id(_queue.n, _job.id, _job.key, _job.latest, _now) end;
+    if not _is_other and _job.latest and _job.id = _last.id and _last.dedupe = -1 then
       -- It replaces a job of the same enqueue, which has taken the id.
       _replaced := _replaced || _last.at;
-    -- The jobs of this enqueue are not in the table yet.
-    elsif (case when _job.id = _last.id then true
-      when _jobs->_job.at ? 'replacesDone'
-        then not eddy.take_done_id(_queue, _job.id, (_jobs->_job.at->>'replacesDone')::bigint, _now)
-      when _job.dedupe >= 0 then not eddy.take_id(_queue.n, _job.id, _now)
-      else not eddy.take_unique_id(_queue.n, _job.id, _job.latest, _now) end
-    ) then
-      _taken := _taken || _job.at;
+    elsif _is_other is not null then
+      _taken := _taken || _job.at || case when _is_other then array[-1 - _job.at] end;
       continue;
     end if;
     _last := _job;
@@ -81,10 +84,23 @@ begin
   select _queue.n, key, min(level), _place + min(at) from unnest(_new) where key is not null group by key;
   if _last.id is not null then
     insert into eddy.inbox (n, queue, replaces) select _place + at, _queue.name, id from unnest(_new) j
-    where latest and at <> all (_taken || _replaced) and exists (
+    -- Only a job without a key replaces those of all keys, so it needs a note even if it was replaced itself.
+    where latest and at <> all (_taken) and (key is null or at <> all (_replaced)) and exists (
       select from eddy.with_id(_queue.n, j.id) where dedupe_ms < 0 and place <> _place + at);
   end if;
   perform eddy.announce(_queue);
+  return _taken;
+end $$;
+
+-- The same for jobs that have no caller to answer. One whose id another key holds gets an id of its own.
+create or replace function eddy.add_follow_ups(_queue eddy.queues, _jobs jsonb, _bodies bytea, _now bigint)
+returns int[] language plpgsql as $$
+declare _taken int[] := eddy.add(_queue, _jobs, _bodies, _now);
+begin
+  if 0 > any (_taken) then
+    perform eddy.add(_queue, jsonb_build_array(eddy.without_taken_id(_jobs->(-1 - at))), _bodies, _now)
+    from unnest(_taken) at where at < 0;
+  end if;
   return _taken;
 end $$;
 
@@ -99,7 +115,7 @@ begin
   end loop;
 end $$;
 
--- Returns the positions of the duplicates.
+-- Returns the positions of the duplicates, as eddy.add does.
 create or replace function eddy.enqueue(_name text, _args jsonb, _bodies bytea, out reply text) language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue_to_fill(_name);
@@ -124,7 +140,7 @@ begin
       -- The job that waits may start before this transaction commits, and miss its changes. So the duplicate
       -- is offered again after the commit.
       perform eddy.park(_name, _args->'jobs'->at, _bodies, _now, 0) from unnest(_taken) at
-      where _args->'jobs'->at->>'dedupe' = '-1';
+      where -1 - at <> all (_taken) and _args->'jobs'->at->>'dedupe' = '-1';
     elsif _args->'jobs' @> '[{"latest": true}]' then
       perform eddy.queue(_name);
       perform eddy.deliver(_name);

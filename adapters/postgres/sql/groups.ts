@@ -75,12 +75,12 @@ create or replace function eddy.note_deleted(_job eddy.jobs) returns void langua
   where _job.state <> 'done'
 $$;
 
--- Counts the members among some new jobs as done, because their ids are taken.
+-- Counts the members among some new jobs as done, because they are plain duplicates.
 create or replace function eddy.count_duplicates(_jobs jsonb, _taken int[], _now bigint) returns void
 language plpgsql as $$
 begin
   perform eddy.note_member(headers, 'done') from jsonb_to_recordset(_jobs) j (at int, headers text)
-  where ${IS_MEMBER} and at = any (_taken);
+  where ${IS_MEMBER} and at = any (_taken) and -1 - at <> all (_taken);
   if found then perform eddy.update_groups(_now); end if;
 end $$;
 
@@ -127,7 +127,8 @@ create or replace function eddy.cancel_group(_group eddy.groups) returns void la
 begin
   delete from eddy.groups where queue = _group.queue and id = _group.id;
   perform eddy.note_reused(n, _group.job_id) from eddy.queues
-  where name = _group.target and _group.job->>'dedupe' is not null;
+  where name = _group.target and _group.job->>'dedupe' is not null and not exists (
+    select from eddy.with_id(n, _group.job_id) where state = 'done' and key <> _group.job->>'key');
   perform eddy.note_event(_group.outer_group, 'cancelled');
 end $$;
 

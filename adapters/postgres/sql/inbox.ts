@@ -95,7 +95,10 @@ begin
       perform eddy.forget_done(_queue.n, substr(_note.replaces, 2), _note.n);
     end if;
     _older := array(select place from eddy.with_id(_queue.n, _note.replaces)
-      where ${WAITS_AS_UNIQUE} and coalesce(first_place, 0) < _note.n);
+      where ${WAITS_AS_UNIQUE} and coalesce(first_place, 0) < _note.n
+        -- Another key's job may have returned to the queue since the enqueue.
+        and (key <> (select key from eddy.with_id(_queue.n, _note.replaces) where first_place = _note.n))
+          is not true);
     for _job in delete from eddy.jobs where place = any (array(
       select place from eddy.jobs where place = any (_older) and ${WAITS_AS_UNIQUE} for update skip locked
     )) returning * loop
@@ -119,12 +122,16 @@ begin
   perform pg_notify('eddy_wake', _name || ' ');
 end $$;
 
--- Adds a job. Returns false instead of waiting for a lock for longer than _ms.
+-- Adds a job, and notes a plain duplicate for the reply of eddy.exchange.
+-- Returns false instead of waiting for a lock for longer than _ms.
 create or replace function eddy.try_add(_name text, _job jsonb, _bodies bytea, _now bigint, _ms int)
 returns boolean language plpgsql set lock_timeout = 0 as $$
 begin
   perform set_config('lock_timeout', _ms::text, true);
-  perform eddy.add(eddy.queue_to_fill(_name), jsonb_build_array(_job), _bodies, _now);
+  if eddy.add_follow_ups(eddy.queue_to_fill(_name), jsonb_build_array(_job), _bodies, _now) = '{0}' then
+    perform set_config('eddy.duplicates',
+      concat(current_setting('eddy.duplicates', true), _name, '|', _job->>'id', ' '), true);
+  end if;
   return true;
 exception when lock_not_available then
   return false;

@@ -5,7 +5,7 @@ import { ENQUEUE } from "./enqueue.ts";
 import { FLOORS } from "./floors.ts";
 import { GROUP_TABLES, GROUPS } from "./groups.ts";
 import { HISTORY, HISTORY_TABLE } from "./history.ts";
-import { IDS } from "./ids.ts";
+import { ID_KEY_COLUMN, IDS } from "./ids.ts";
 import { INBOX } from "./inbox.ts";
 import { KEPT } from "./kept.ts";
 import { KEY_LIMITS } from "./key_limits.ts";
@@ -83,6 +83,7 @@ declare
   _version int;
   _role name;
   _right text;
+  _function regprocedure;
 begin
   perform pg_advisory_xact_lock(hashtext('eddy.migration'));
   if to_regnamespace('eddy') is null then create schema eddy; end if;
@@ -99,7 +100,7 @@ begin
     ${hideFromSupabaseApi(`eddy.version, eddy.queues, eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line,
       eddy.recent, eddy.places, eddy.queues_n_seq`)}
   end if;
-  if _version < 5 then
+  if _version < 11 then
     ${LOCK_TABLES}
   end if;
   if _version < 4 then
@@ -115,6 +116,9 @@ begin
   end if;
   if _version < 6 and to_regproc('eddy.keep_all') is not null then
     drop function eddy.keep_all, eddy.save;
+  end if;
+  if _version < 11 then
+    ${ID_KEY_COLUMN}
   end if;
   if _version < ${SCHEMA_VERSION} then
     ${IDS}

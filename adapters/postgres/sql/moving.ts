@@ -98,7 +98,10 @@ declare
   _place bigint;
   _taken int[] := '{}';
   _added int;
-  _job record;
+  _job eddy.new_job;
+  _holder eddy.new_job;
+  _moved jsonb;
+  _is_other boolean;
 begin
   insert into eddy.seen (queue, kind, id, until)
   values (_queue.n, 'batch', _args->>'id', _now + (_args->>'rememberMs')::bigint) on conflict do nothing;
@@ -108,10 +111,19 @@ begin
   end if;
   -- In the order of their ids, so that an enqueue and this do not wait for each other.
   for _job in
-    select * from jsonb_to_recordset(_args->'jobs') j (at int, id text, dedupe bigint, died bigint)
-    where dedupe >= 0 and died is null order by id, at
+    select * from jsonb_populate_recordset(null::eddy.new_job, _args->'jobs')
+    where dedupe >= 0 and _args->'jobs'->at->>'died' is null order by id, at
   loop
-    if not eddy.take_id(_queue.n, _job.id, _now) then _taken := _taken || _job.at; end if;
+    -- The jobs of this batch are not in the table yet.
+    _is_other := case when (_job.id, _job.key <> _holder.key) = (_holder.id, true) then true
+      else eddy.try_id(_queue.n, _job.id, _job.key, _now) end;
+    if _is_other is null then _holder := _job;
+    elsif _is_other then
+      _moved := eddy.without_taken_id(_args->'jobs'->_job.at) - 'due' || jsonb_build_object('at', _job.at);
+      _args := jsonb_set(_args, array['jobs', _job.at::text], _moved);
+      _is_other := eddy.try_id(_queue.n, _moved->>'id', _job.key, _now);
+    end if;
+    if _is_other is not null then _taken := _taken || _job.at; end if;
   end loop;
   perform eddy.count_duplicates(_args->'jobs', _taken, _now);
   perform eddy.note_reused(_queue.n, id) from jsonb_to_recordset(_args->'jobs') j (at int, id text, dedupe bigint)

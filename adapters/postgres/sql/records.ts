@@ -90,7 +90,7 @@ begin
   ) then return; end if;
   ${COMMIT_DURABLY}
   begin
-    if _args->'jobs' <> '[]' then perform eddy.add(_queue, _args->'jobs', _bodies, _now); end if;
+    if _args->'jobs' <> '[]' then perform eddy.add_follow_ups(_queue, _args->'jobs', _bodies, _now); end if;
     -- A verdict does not take the lock above, so the versions are checked again.
     perform eddy.put_records(_queue, _args->'writes', true, _now);
   exception when check_violation then

@@ -79,7 +79,7 @@ begin
     perform eddy.remember_ended(_queue.n, _job.id, _now);
     if _job.dedupe_ms < 0 then perform eddy.forget_if_followed(_queue.n, _job.id); end if;
   end if;
-  if _job.dedupe_ms >= 0 then perform eddy.free_id(_queue.n, _job.id, _now + _job.dedupe_ms); end if;
+  if _job.dedupe_ms >= 0 then perform eddy.release_id(_job, _now + _job.dedupe_ms); end if;
   if _job.key is not null then perform eddy.call_next(_queue, _job.key, _now); end if;
 end $$;
 
@@ -391,6 +391,7 @@ begin
   end if;
   reply := json_build_object('lost', _lost, 'settled', _settled, 'renewed', _renewed, 'nextMs', _next,
     'records', case when _queue.has_records then eddy.record_summary(_queue, _now) end,
+    'duplicates', string_to_array(rtrim(current_setting('eddy.duplicates', true)), ' '),
     'unseen', _unseen, 'isWhole', _is_whole, 'random', random(),
     'history', case when _request->'history' is not null
       then eddy.write_history(_queue.n, _request->'history') end);
