@@ -6,7 +6,9 @@
 
 import type { QueueRef } from "./enqueue_options.ts";
 import { copyOfQueue, hasPlainHandler, isWorkflow } from "./handler_kinds.ts";
-import { queue as defineQueue } from "./queue.ts";
+
+/** The `dedupeWindow` of a queue that states none. */
+export const DEFAULT_DEDUPE_WINDOW_MS = 600_000;
 
 /** Returns the definition that a queue stands for. Returns anything that is no queue as it is. */
 export type Declared = <Queue>(queue: Queue) => Queue;
@@ -23,9 +25,8 @@ export function declaredBy(find: (name: string) => QueueRef | undefined): Declar
     if (typeof given.name !== "string" || isWorkflow(given) || hasPlainHandler(given)) return queue;
     const own = find(given.name);
     if (own === undefined) return queue;
-    const bare = defineQueue(own.name);
-    const hasWindow = given.dedupeWindowMs !== bare.dedupeWindowMs;
-    if (!hasWindow && given.schema === undefined && given.codec === bare.codec) return own as Queue;
+    const hasWindow = given.dedupeWindowMs !== DEFAULT_DEDUPE_WINDOW_MS;
+    if (!hasWindow && given.schema === undefined && given.codec === "json") return own as Queue;
     const { dedupeWindowMs } = hasWindow ? given : own;
     return copyOfQueue(given, { dedupeWindowMs, needsKey: own.needsKey }) as Queue;
   };

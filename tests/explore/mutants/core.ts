@@ -648,8 +648,8 @@ export const CORE: readonly Mutant[] = [
     name: "refused-after-a-lost-answer",
     loses: "after a lost reply, an enqueue is not reported as unchanged",
     file: "src/producer/producer.ts",
-    search: "error instanceof BrokerRefusedError && unchanged && done === 0",
-    replace: "error instanceof BrokerRefusedError && done === 0",
+    search: "error instanceof BrokerRefusedError && unchanged && results.length === 0",
+    replace: "error instanceof BrokerRefusedError && results.length === 0",
     tests: ["tests/core/producer/producer.test.ts"],
   },
   // --- single jobs ---
