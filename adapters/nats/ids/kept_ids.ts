@@ -8,11 +8,10 @@
  *
  * @module
  */
-import type { NewJob } from "../../../src/broker.ts";
 import { SEED_HEADER } from "../../kit/core.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";
-import type { ResolvedNatsOptions } from "../options.ts";
-import { MAX_WINDOW_MS } from "../streams/config.ts";
+import { mayKeepId, type ResolvedNatsOptions } from "../options.ts";
+import { MAX_WINDOW_MS } from "../streams/dedupe_window.ts";
 
 const BEFORE_WINDOW = "--";
 
@@ -30,11 +29,6 @@ export function hasIdToKeep({ job, dedupeWindowMs }: OutgoingJob): boolean {
 /** Returns the window of a new job that keeps its id, or else undefined. */
 export function windowToKeep(options: ResolvedNatsOptions, one: OutgoingJob): number | undefined {
   return mayKeepId(options, one.job) && hasIdToKeep(one) ? one.dedupeWindowMs : undefined;
-}
-
-/** False if the job's id is left to the server's memory. */
-export function mayKeepId({ keepIds }: ResolvedNatsOptions, { key }: Pick<NewJob, "key">): boolean {
-  return keepIds || key !== undefined;
 }
 
 export function withKeptWindow(uid: string, windowMs: number | undefined): string {

@@ -13,10 +13,6 @@ import { lineTail, type QueueNames } from "./names.ts";
 
 export const NS_PER_MS = 1_000_000;
 
-/** The range of JetStream's `duplicate_window`, which is stored in nanoseconds with 63 bits. */
-export const MIN_WINDOW_MS = 100;
-export const MAX_WINDOW_MS = 9_000_000_000_000;
-
 /**
  * How long the server remembers the ids of dead letters, in milliseconds, so that sending one twice stores it
  * once.

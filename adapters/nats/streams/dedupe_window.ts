@@ -10,9 +10,13 @@ import type { StreamConfig } from "nats.ws";
 import type { Enqueued, NewJob, QueueSettings } from "../../../src/broker.ts";
 import { BrokerRefusedError, InvalidOptionError } from "../../kit/core.ts";
 import { type JetStreamApi, JetStreamError } from "../connection/jetstream_api.ts";
-import { mayKeepId } from "../ids/kept_ids.ts";
+import { mayKeepId } from "../options.ts";
 import type { NatsQueueState } from "../queue_state.ts";
-import { MAX_WINDOW_MS, MIN_WINDOW_MS, NS_PER_MS } from "./config.ts";
+import { NS_PER_MS } from "./config.ts";
+
+/** The range of JetStream's `duplicate_window`, which is stored in nanoseconds with 63 bits. */
+export const MIN_WINDOW_MS = 100;
+export const MAX_WINDOW_MS = 9_000_000_000_000;
 
 /** The default of `queue()`. A worker that has it may not know of its producers' longer window. */
 const DEFAULT_WINDOW_MS = 600_000;

@@ -32,15 +32,20 @@ import {
   jobsObjection,
   jobsStream,
   limitsWithin,
-  MAX_WINDOW_MS,
-  MIN_WINDOW_MS,
   missingSubjects,
   type NewStream,
   NO_LIMITS,
   streamObjection,
 } from "./config.ts";
 import { createStream, UnsafeSizeError } from "./create_stream.ts";
-import { checkWindow, DedupeWindow, type OpenerRole, streamWindowMs } from "./dedupe_window.ts";
+import {
+  checkWindow,
+  DedupeWindow,
+  MAX_WINDOW_MS,
+  MIN_WINDOW_MS,
+  type OpenerRole,
+  streamWindowMs,
+} from "./dedupe_window.ts";
 import { hiddenQueueWarning } from "./hidden_queue.ts";
 import { skipsJobs } from "./skipped_jobs.ts";
 

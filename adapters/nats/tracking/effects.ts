@@ -8,6 +8,8 @@ import {
   allEnded,
   fromSavedFollowUp,
   NO_MEMBERS,
+  SEED_HEADER,
+  shownId,
   toSavedFollowUp,
   withHeader,
   withoutTakenId,
@@ -17,6 +19,7 @@ import type { SentMessage } from "../../kit/messages.ts";
 import { batched } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import { PartlyStoredError } from "../enqueue/enqueue.ts";
+import { isOccurrenceId } from "../ids/generated_ids.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { NatsRecords } from "../schedules/records.ts";
 import type { Provisioning } from "../streams/provisioning.ts";
@@ -28,6 +31,8 @@ import { type Effect, type HasOutbox, type Sender, withAdded } from "./outbox.ts
 
 /** How many messages to jobs are delivered at once. Each needs a subscription meanwhile. */
 const MESSAGES_AT_ONCE = 16;
+/** A warning names this many duplicates. */
+const MAX_NAMED = 10;
 
 /** The parts of a queue that receive effects. */
 interface Receiver {
@@ -169,15 +174,28 @@ async function addFollowUps(
   const results = await intake.add(api, jobs);
   const ofOtherKeys = jobs.filter((_, at) => results[at]?.isHeldByOtherKey);
   const duplicates = jobs.filter((_, at) => results[at]?.duplicate && !results[at].isHeldByOtherKey);
-  const reporting = duplicates.map(async ({ job, sender }) => {
-    queue.link.warn(
-      `The follow-up job ${job.id} was not added to queue ${queue.name}: its id is taken`,
-      true,
-    );
-    for (const message of messagesOfNew(job, false)) await groups.send(api, message, sender);
-  });
-  await allEnded(reporting);
+  warnOfDuplicates(queue, duplicates);
+  await allEnded(
+    duplicates.flatMap(({ job, sender }) =>
+      messagesOfNew(job, false).map((one) => groups.send(api, one, sender)),
+    ),
+  );
   if (ofOtherKeys.length === 0) return;
   const renamed = ofOtherKeys.map((one) => ({ ...one, job: withoutTakenId(one.job) }));
   await addFollowUps(receiver, api, renamed);
+}
+
+/** Leaves out the duplicates that are wanted: those of `unique`, and those of Eddy's own ids. */
+function warnOfDuplicates({ name, link }: NatsQueueState, duplicates: readonly SentJob[]): void {
+  const ids = duplicates
+    .filter(({ job }) => !job.unique && job.id !== job.headers[SEED_HEADER] && !isOccurrenceId(job.id))
+    .map(({ job }) => shownId(job.id));
+  if (ids.length === 0) return;
+  const named =
+    ids.slice(0, MAX_NAMED).join(", ") +
+    (ids.length > MAX_NAMED ? ` and ${ids.length - MAX_NAMED} more` : "");
+  link.warn(
+    `Follow-up jobs for queue ${name} were dropped as duplicates, because their ids are taken: ${named}`,
+    true,
+  );
 }

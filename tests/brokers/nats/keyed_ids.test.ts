@@ -154,7 +154,7 @@ test.each(["north", undefined])("a warning names a follow-up that is a duplicate
   }));
   const parents = (await take(own, 2)).filter(({ id }) => id === "parent");
   await settle(own, parents, { kind: "ack", enqueue });
-  expect(warnings).toEqual([expect.stringMatching(new RegExp(`job x .* ${own.name}`))]);
+  expect(warnings).toEqual([expect.stringMatching(new RegExp(`queue ${own.name} .*taken: x$`))]);
 });
 
 test("a moved job whose id another key holds arrives once, without that id", async () => {
