@@ -193,8 +193,8 @@ export class NatsQueue implements BrokerQueue {
     return this.#parts.admin.peek(state, limit, options, this.#timeoutMs);
   }
 
-  async clear(states: readonly ClearedState[]): Promise<number> {
-    return this.#parts.admin.clear(states, this.#timeoutMs);
+  async clear(states: readonly ClearedState[], only?: "cannotCancel"): Promise<number> {
+    return this.#parts.admin.clear(states, this.#timeoutMs, only);
   }
 
   async redrive(options: { readonly ids?: readonly string[]; readonly limit: number }): Promise<number> {

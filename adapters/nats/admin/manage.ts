@@ -168,7 +168,8 @@ export class Admin {
     return found;
   }
 
-  async clear(states: readonly ClearedState[], timeoutMs: number): Promise<number> {
+  async clear(states: readonly ClearedState[], timeoutMs: number, only?: "cannotCancel"): Promise<number> {
+    if (only) return this.#clearMessages(["delayed"], timeoutMs, only);
     const api = await this.#queue.api("clear", timeoutMs);
     const removed = await clearJobs(api, this.#tracking, states, () =>
       this.#clearMessages(states, timeoutMs),
@@ -176,7 +177,11 @@ export class Admin {
     return removed + (states.includes("done") ? await this.#tracking.results.clear(api) : 0);
   }
 
-  async #clearMessages(states: readonly ClearedState[], timeoutMs: number): Promise<number> {
+  async #clearMessages(
+    states: readonly ClearedState[],
+    timeoutMs: number,
+    only?: "cannotCancel",
+  ): Promise<number> {
     const { names, consumers, delayed: index } = this.#queue;
     const standing = await this.#look("clear", timeoutMs);
     const { api, later, due } = standing;
@@ -191,7 +196,11 @@ export class Admin {
       ...(states.includes("delayed") ? later.slice(due) : []),
     ];
     for (let at = 0; at < gone.length; at += AT_ONCE) {
-      const some = gone.slice(at, at + AT_ONCE);
+      let some = gone.slice(at, at + AT_ONCE);
+      if (only)
+        some = (await api.newest(names.jobs, some)).flatMap((stored) =>
+          stored && peeked(this.#queue, stored, "delayed").cannotCancel ? stored.subject : [],
+        );
       const purged = await Promise.all(some.map((subject) => api.purge(names.jobs, subject)));
       for (const count of purged) removed += count;
       for (const subject of some) index.remove(subject);
