@@ -753,8 +753,12 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
     options?: PeekOptions | (boolean & PeekOptions),
   ): Promise<readonly PeekedJob[]>;
 
-  /** Deletes all jobs of these states. Returns how many. */
-  clear?(states: readonly ClearedState[]): Promise<number>;
+  /**
+   * Deletes all jobs of these states. Returns how many.
+   *
+   * @param only deletes just the delayed jobs with `cannotCancel`. Given only if a peek has shown such a job.
+   */
+  clear?(states: readonly ClearedState[], only?: "cannotCancel"): Promise<number>;
 
   /**
    * Makes dead letters ready again, with no attempts. Takes all of them or those with the given ids, oldest
