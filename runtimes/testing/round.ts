@@ -35,6 +35,8 @@ interface SeenAttempt {
   readonly name: string;
   /** True if no attempt would follow it. */
   readonly isLast: boolean;
+  /** True if its step has no other attempt. */
+  readonly isOnly: boolean;
   hasSucceeded: boolean;
 }
 
@@ -130,12 +132,10 @@ export class Round {
         const calls = (await this.jobs.find(queue, run.id))?.run?.calls;
         if (calls?.filter(({ kind }) => kind === "step")[index]?.state === "done")
           this.fault ??= `The finished step "${name}" runs again`;
-        return this.#attempt(job, name, attempt.attempt >= maxAttempts, () => work(attempt));
+        return this.#attempt(job, name, attempt, maxAttempts, () => work(attempt));
       };
       const watchedUndo: typeof undo = (value, attempt) =>
-        this.#attempt(job, `undo ${name}`, attempt.attempt >= steps.maxAttempts, () =>
-          undo?.(value, attempt),
-        );
+        this.#attempt(job, `undo ${name}`, attempt, steps.maxAttempts, () => undo?.(value, attempt));
       const promise = run.step(
         name,
         watchedWork,
@@ -176,20 +176,25 @@ export class Round {
   async #attempt<T>(
     job: Job<unknown>,
     name: string,
-    isLast: boolean,
+    { attempt }: Step,
+    maxAttempts: number,
     work: () => T | PromiseLike<T>,
   ): Promise<T> {
     if (this.#crashed === job) throw await aborted(job.signal);
-    const seen = { name, isLast, hasSucceeded: false };
+    const seen = { name, isLast: attempt >= maxAttempts, isOnly: maxAttempts === 1, hasSucceeded: false };
     const place = this.attempts.push(seen) - 1;
-    const when = this.#interruption?.place === place ? this.#interruption.when : undefined;
+    // Any interruption would rightly fail a step that is in its only attempt.
+    const isDue = (when: string): boolean =>
+      this.#interruption?.place === place &&
+      this.#interruption.when === when &&
+      ![...this.#running].some(({ isOnly }) => isOnly);
     this.#running.add(seen);
     try {
-      if (when === "before") throw await this.#interrupt(job);
+      if (isDue("before")) throw await this.#interrupt(job);
       const working = work();
-      if (when === "during") await Promise.allSettled([working, this.#interrupt(job)]);
+      if (isDue("during")) await Promise.allSettled([working, this.#interrupt(job)]);
       const value = await working;
-      if (when === "after") await this.#interrupt(job);
+      if (isDue("after")) await this.#interrupt(job);
       seen.hasSucceeded = true;
       return value;
     } finally {

@@ -28,7 +28,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
         if (isDown) throw new PermanentError("Refused");
         ran.push(body);
       },
-      { concurrency: 8, limits: { perKey: { ordered: true } } },
+      { concurrency: 8, limits: { perKey: { ordered: true } }, keyOptional: true },
     );
     const appOn = (broker) => createJobs({ broker, queues: [work], log() {} });
     const jobs = appOn(() => store.connect());

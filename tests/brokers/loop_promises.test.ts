@@ -91,7 +91,7 @@ describe.each(Object.entries(SERVERS))("%s", (_, start) => {
       ["maxAttempts", 1, { maxAttempts: 1 }],
       ["running", 1, { limits: { running: 100 } }],
       ["rate", 1, { limits: { rate } }],
-      ["perKey", 1, { limits: { perKey: { rate } } }],
+      ["perKey", 1, { limits: { perKey: { rate } }, keyOptional: true }],
       ["batchSize", 3, { batchSize: 3 }],
     ])("with %s, start at %p and do not grow", async (name, size, options) => {
       const method = options.batchSize ? "handleBatch" : "handle";

@@ -114,7 +114,7 @@ describe("the newest server", () => {
     expect(ran).toEqual(accepted);
 
     await nats.operator.api(`STREAM.UPDATE.${config.name}`, { ...config, max_bytes: 3 * maxBytes });
-    await producer.enqueue(handler, "x".repeat(2 * maxBytes));
+    await producer.enqueue(queue(name), "x".repeat(2 * maxBytes));
   });
 
   test.each(["keys", "unique", "reminders"])("clear makes room in a full queue with %s", async (kind) => {

@@ -39,6 +39,7 @@ export const work = queue<{ name: string; state: string }>("work", { dedupeWindo
     // NATS lists a cancelled job as running until a renewal has stopped its handler.
     lease: "6s",
     limits: { perKey: { ordered: true } },
+    keyOptional: true,
   },
 );
 

@@ -6,7 +6,7 @@ import { testJobs } from "../../../runtimes/testing.ts";
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const rate = { jobs: 2, per: "2 days" };
-const PACED = { limits: { perKey: { ordered: true, rate } }, backoff: () => "1h" };
+const PACED = { limits: { perKey: { ordered: true, rate } }, keyOptional: true, backoff: () => "1h" };
 const work = queue("work");
 
 function fail() {

@@ -107,7 +107,7 @@ export function simulatedHandler(
     ...(plan.timeoutMs === undefined ? {} : { timeoutMs: plan.timeoutMs }),
     ...(plan.keepDone ? { keepDone: {} } : {}),
     ...(plan.maxDead === undefined ? {} : { keepDead: { most: plan.maxDead } }),
-    ...(plan.rules ? { limits: plan.rules } : {}),
+    ...(plan.rules ? { limits: plan.rules, keyOptional: true } : {}),
   };
   const handle = (jobs: readonly Job<SimBody>[]) => run(jobs, plan, world, machine, watch);
   return plan.batchSize === 1

@@ -43,6 +43,23 @@ describe("arguments", () => {
     expect(err).not.toContain("hush");
   });
 
+  test("need a key if the worker's queue has limits.perKey, as lines do", async () => {
+    await using folder = await scratch();
+    await Bun.write(
+      folder.file("worker.ts"),
+      `import { createJobs, queue } from ${JSON.stringify(join(ROOT, "runtimes/app/mod.ts"))};
+      const syncs = queue("syncs").handle(() => {}, { limits: { perKey: { ordered: true } } });
+      export default createJobs({ queues: [syncs] });`,
+    );
+    const enqueue = (...args) =>
+      eddy(["enqueue", "syncs", "--worker", "worker.ts", ...args], { cwd: folder.path, input: "1\n" });
+    for (const { code, err } of [await enqueue("1"), await enqueue()]) {
+      expect(code).not.toBe(0);
+      expect(err).toContain("Missing key");
+    }
+    expect((await enqueue("1", "--key", "acme")).out).toStartWith("syncs: 1 accepted, 0 rejected");
+  });
+
   test("are JSON unless --codec says otherwise", async () => {
     await using folder = await scratch();
     expect((await eddy(["enqueue", "notes", "plain"], { cwd: folder.path })).code).toBe(1);

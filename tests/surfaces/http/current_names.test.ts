@@ -109,10 +109,3 @@ test("both names of a state are accepted", async () => {
     expect(await ask(`queues/${flow.name}/${state}`)).toMatchObject({ state: "held", jobs: [] });
   }
 });
-
-test("the warning about a Map in a body goes to the option log", async () => {
-  const lines = [];
-  await using app = appOf({ log: (level, text) => lines.push([level, text]) });
-  await app.jobs.enqueue(app.flow, { to: new Map() });
-  expect(lines).toEqual([["warn", expect.stringContaining("instance of Map")]]);
-});

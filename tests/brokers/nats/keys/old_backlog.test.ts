@@ -23,7 +23,7 @@ test.each(sized([SETUPS[1]], SETUPS))(
         starts.push(job.body);
         await gate.promise;
       },
-      { lease: LEASE_MS, concurrency: 2, limits: { perKey: { ordered: true } } },
+      { lease: LEASE_MS, concurrency: 2, limits: { perKey: { ordered: true } }, keyOptional: true },
     );
     const connect = () =>
       stack.adopt(appOn(new NatsBroker({ ...broker, index: true, onWarning() {} }), work), (app) =>

@@ -14,7 +14,7 @@ async function setUp() {
     async (job) => {
       if (starts.push(job.body) === 1) await gate.promise;
     },
-    { concurrency: 1, prefetch: 1, limits: { perKey: { running: 1 } } },
+    { concurrency: 1, prefetch: 1, limits: { perKey: { running: 1 } }, keyOptional: true },
   );
   const [one, other] = [appOn(nats.connect(), work), appOn(nats.connect(), work)];
   const consumer = `EDDY_JOBS_${work.name}.eddy_normal`;

@@ -28,6 +28,7 @@ export class Side {
     this.queue = queue(name, { dedupeWindow }).handle((job) => this.#handle(job), {
       concurrency,
       limits: perKey && { perKey },
+      keyOptional: true,
       maxAttempts: 2,
       backoff: () => SOON_MS,
       lease: "10m",
