@@ -18,6 +18,7 @@ import {
   whole,
 } from "../util/validate.ts";
 import type { Codec, StandardSchema } from "./body.ts";
+import { DEFAULT_DEDUPE_WINDOW_MS } from "./declared.ts";
 import type { QueueRef } from "./enqueue_options.ts";
 import { HANDLER_DURATIONS, type HandlerOptionsInput } from "./handler_durations.ts";
 import { noteHandler } from "./handler_kinds.ts";
@@ -178,7 +179,7 @@ const STANDARD_SCHEMA = v.custom<StandardSchema>(
 const QUEUE = options({
   body: v.optional(STANDARD_SCHEMA),
   codec: v.optional(oneOf(["json", "text", "bytes"]), "json"),
-  dedupeWindowMs: v.optional(whole(0), 600_000),
+  dedupeWindowMs: v.optional(whole(0), DEFAULT_DEDUPE_WINDOW_MS),
 });
 /** The other options are checked by `resolveWorker`. */
 const BATCH = v.object(
