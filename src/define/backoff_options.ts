@@ -5,10 +5,10 @@
  */
 import type { Duration, DurationNames } from "../util/duration.ts";
 
-/** The delay before a retry is random, between 0 and an upper end that doubles with each attempt. */
+/** The delay before a retry doubles with each attempt. Jitter shortens each by up to a tenth. */
 export interface BackoffOptions {
   /**
-   * The upper end of the first delay, in milliseconds. Default 1,000.
+   * The first delay, in milliseconds. Default 1,000.
    *
    * @deprecated Use `base`.
    */
@@ -30,12 +30,18 @@ export type BackoffFunction = (attempt: number, error: unknown) => number;
 /** A {@linkcode BackoffFunction} that may also return a duration, such as `"1h"`. */
 export type BackoffFunctionInput = (attempt: number, error: unknown) => Duration;
 
-/** The delays before retries. Each is random, up to a limit that doubles with each attempt. */
+/** The delays before retries. They double with each attempt. Jitter shortens each by up to a tenth. */
 export type BackoffInput = BackoffOptions & {
-  /** The upper end of the first delay. Default 1 second. */
+  /** The first delay. Default 1 second. */
   readonly base?: Duration;
   /** The longest delay. Default 10 minutes. */
   readonly max?: Duration;
 };
+
+/**
+ * The defaults of jobs and steps outlast an outage of an hour. Their 15 delays are 1, 2, 4 … 512 s, and then
+ * five of 600 s. That makes 4,023 s, or 3,621 s with the unluckiest jitter.
+ */
+export const DEFAULT_RETRIES = { maxAttempts: 16, baseMs: 1_000, maxMs: 600_000 } as const;
 
 export const BACKOFF_DURATIONS: DurationNames = { base: "baseMs", max: "maxMs" };

@@ -27,7 +27,12 @@ import {
   validate,
   whole,
 } from "../util/validate.ts";
-import { BACKOFF_DURATIONS, type BackoffFunction, type BackoffOptions } from "./backoff_options.ts";
+import {
+  BACKOFF_DURATIONS,
+  type BackoffFunction,
+  type BackoffOptions,
+  DEFAULT_RETRIES,
+} from "./backoff_options.ts";
 import type { CreateContext } from "./context.ts";
 import type { Declared } from "./declared.ts";
 import type { QueueRef } from "./enqueue_options.ts";
@@ -70,9 +75,9 @@ export interface HandlerOptions {
    * `"auto"`, or 1 if `maxAttempts` is 1, or if `limits` has `running`, `rate` or `perKey.rate`.
    */
   readonly prefetch?: number | "auto" | { readonly auto: number };
-  /** The number of attempts before a job becomes a dead letter. Default 5. */
+  /** The number of attempts before a job becomes a dead letter. Default 16. */
   readonly maxAttempts?: number;
-  /** The delays before retries. */
+  /** The delays before retries. Default: they double from a second to ten minutes, over an hour in all. */
   readonly backoff?: BackoffOptions | BackoffFunction;
   /**
    * The longest run of a handler, in milliseconds. After it the job's signal is aborted and the job is
@@ -199,7 +204,7 @@ export const LIMITS = options({
   perKey: v.optional(PER_KEY),
 });
 const BACKOFF = options(
-  { baseMs: v.optional(milliseconds(0), 1_000), maxMs: v.optional(milliseconds(0)) },
+  { baseMs: v.optional(milliseconds(0), DEFAULT_RETRIES.baseMs), maxMs: v.optional(milliseconds(0)) },
   ', or a function such as () => "60s"',
 );
 const BACKOFF_OR_FUNCTION = v.lazy((value) =>
@@ -223,8 +228,8 @@ const HANDLER = options({
   limits: v.optional(LIMITS, {}),
   keyOptional: v.optional(flag),
   prefetch: v.optional(PREFETCH),
-  maxAttempts: v.optional(ATTEMPTS, 5),
-  backoff: v.optional(BACKOFF_OR_FUNCTION, {}),
+  maxAttempts: v.optional(ATTEMPTS, DEFAULT_RETRIES.maxAttempts),
+  backoff: v.optional(BACKOFF_OR_FUNCTION),
   timeoutMs: v.optional(milliseconds(1)),
   leaseMs: v.optional(milliseconds(100), 30_000),
   requestTimeoutMs: v.optional(milliseconds(1)),
@@ -259,7 +264,8 @@ export interface ResolvedOptions {
   /** The most jobs per slot that `prefetch: "auto"` asks for. Undefined for the rule's own ceiling. */
   readonly autoCeiling: number | undefined;
   readonly maxAttempts: number;
-  readonly retryDelayMs: BackoffOptions | BackoffFunction;
+  /** Undefined if the user gave no `backoff`. */
+  readonly retryDelayMs: BackoffOptions | BackoffFunction | undefined;
   readonly timeoutMs: number | undefined;
   readonly settleWithinMs: number;
   readonly pollMinMs: number;
@@ -332,7 +338,7 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     isPrefetchPerSlot: batchSize > 1 && given.prefetch === undefined,
     autoCeiling: typeof wanted === "object" ? wanted.auto : undefined,
     maxAttempts,
-    retryDelayMs: typeof backoff === "function" ? backoff : resolveBackoff(backoff, handler.options, purpose),
+    retryDelayMs: typeof backoff === "object" ? resolveBackoff(backoff, handler.options, purpose) : backoff,
     timeoutMs,
     settleWithinMs,
     pollMinMs: pollMs.min,
@@ -357,17 +363,11 @@ const STEP = options({
   backoff: v.optional(BACKOFF_OR_FUNCTION),
 });
 
-interface Attempts<Default> {
-  readonly maxAttempts: number;
-  readonly retryDelayMs: ResolvedOptions["retryDelayMs"] | Default;
-}
+/** How often a job or a step is tried, and how long it waits in between. */
+export type RetrySettings = Pick<ResolvedOptions, "maxAttempts" | "retryDelayMs">;
 
 /** Checks a step's options. Those that it leaves out are its queue's. */
-export function resolveStepOptions<Default = never>(
-  given: unknown,
-  ofQueue: Attempts<Default>,
-  purpose: string,
-): Attempts<Default> {
+export function resolveStepOptions(given: unknown, ofQueue: RetrySettings, purpose: string): RetrySettings {
   const timed = inMilliseconds(given, { backoff: BACKOFF_DURATIONS }, purpose);
   const { maxAttempts = ofQueue.maxAttempts, backoff } = validate(STEP, timed, purpose);
   const own = typeof backoff === "object" ? resolveBackoff(backoff, timed, purpose) : backoff;
@@ -379,7 +379,7 @@ function resolveBackoff(
   given: unknown,
   purpose: string,
 ): BackoffOptions {
-  const longest = maxMs ?? Math.max(600_000, baseMs);
+  const longest = maxMs ?? Math.max(DEFAULT_RETRIES.maxMs, baseMs);
   if (longest >= baseMs) return Object.freeze({ baseMs, maxMs: longest });
   const why = `expected at least backoff.base, which is ${baseMs} ms`;
   const [name, value] = asGiven(Object(given).backoff, "maxMs");

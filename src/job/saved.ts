@@ -105,7 +105,7 @@ export interface Saved extends SavedRun {
   readonly diedAfterSignals?: number;
   /** The deliveries that the broker counted, but whose drain was killed after it had saved a step. */
   readonly freeAttempts?: number | undefined;
-  /** The numbers of a run's open steps that lost their worker and have few attempts left. */
+  /** The numbers of a run's open steps that lost their worker, and now run alone. */
   readonly aloneFor?: readonly number[] | undefined;
   /** For how long the handler had run when a drain's time ended and it went on, in milliseconds. */
   readonly overranAfterMs?: number | undefined;
@@ -113,6 +113,8 @@ export interface Saved extends SavedRun {
   readonly overranAfterRequests?: number | undefined;
   /** How often the job used half a budget or more in vain, since its last finished step. */
   readonly longRuns?: number | undefined;
+  /** How often it used up a drain's whole budget, since its last finished step. See sparse_retries.ts. */
+  readonly wholeBudgets?: number | undefined;
   /** The job that follows when all jobs of a group are done. */
   readonly group?: SavedFollowUp;
 }
@@ -175,9 +177,15 @@ export function triedOf({ state, saved }: PeekedJob): Pick<Tries, "triedMs"> {
   return triedMs === undefined ? {} : { triedMs };
 }
 
-/** True for the attempts of a job or step that run alone after a crash. See last_chances.ts. */
-export function isNearLastAttempt(attempt: number, maxAttempts: number): boolean {
-  return attempt === maxAttempts || (attempt === maxAttempts - 1 && attempt > 2);
+/**
+ * True for the attempts of a job or step that run alone after a crash. See last_chances.ts.
+ *
+ * They begin with the fourth, so a healthy job runs at most four times beside one that kills its worker. Of four
+ * attempts, the last two run alone. Otherwise a healthy job would die of one more crash that it did not cause.
+ */
+export function isAloneAfterCrash(attempt: number, maxAttempts: number): boolean {
+  const first = maxAttempts > 4 ? 4 : Math.min(3, maxAttempts);
+  return attempt >= first && attempt <= maxAttempts;
 }
 
 /** True if a run has asked to be delivered alone. */

@@ -1,5 +1,6 @@
 /**
- * Last chances: jobs that lost their worker before and have few attempts left. The runner marks them.
+ * Last chances: jobs that lost their worker before, in their fourth attempt or later, or with few attempts
+ * left. The runner marks them.
  *
  * Such a job may be the one that kills its workers. So it runs with nothing else in hand. Then it takes no
  * other job with it, and no other job can use up its last attempt.

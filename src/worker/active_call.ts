@@ -4,6 +4,7 @@
  * @module
  */
 import type { BodyFault } from "../define/body.ts";
+import type { Job } from "../define/job.ts";
 import { CallView, type JobView } from "../loop/views.ts";
 import type { ActiveJob } from "./active_job.ts";
 
@@ -12,6 +13,8 @@ export class ActiveCall extends CallView {
   readonly jobs: readonly ActiveJob[];
   /** The jobs that the handler was called with. Empty while bodies are validated. */
   called: readonly JobView[] = [];
+  /** With `maxAttempts: 1`, the jobs whose handler has begun. See only_attempt.ts. */
+  onlyAttempts: ReadonlySet<Job> | undefined;
   /** The reason why each job's body is invalid. */
   faults: readonly (BodyFault | undefined)[] = [];
   /** Makes the handler return or throw, as `around` sees it. Undefined without `around`. */

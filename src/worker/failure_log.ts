@@ -15,8 +15,6 @@ import type { EddyEvent, EventListener } from "./events.ts";
 const EVERY_MS = 5_000;
 /** The most characters of a logged stack. */
 const MAX_STACK_LENGTH = 10_000;
-/** Retries that end sooner would not outlast an ordinary outage, in milliseconds. */
-const SHORT_TRIES_MS = 600_000;
 
 /** The log's state for a failing broker. Kept after it recovers, so a flapping one is not logged often. */
 interface Trouble {
@@ -87,7 +85,6 @@ export class FailureLog {
     if (event.verdict !== "retry" && event.verdict !== "dead") return;
     const stack = event.error && stackOf(event.error);
     const { triedMs } = event;
-    const isShort = triedMs !== undefined && triedMs < SHORT_TRIES_MS;
     const fields = {
       queue: event.queue,
       job: event.jobId,
@@ -96,7 +93,6 @@ export class FailureLog {
       ...(triedMs === undefined
         ? {}
         : { tried: `${event.attempt} attempts in ${measuredDuration(triedMs)}` }),
-      ...(isShort ? { fix: "To outlast an outage, raise maxAttempts and backoff" } : {}),
       ...(event.retryInMs === undefined ? {} : { retryInMs: Math.round(event.retryInMs) }),
       ...(event.reason === undefined ? {} : { error: event.reason }),
       ...(stack === undefined ? {} : { stack: stack.slice(0, MAX_STACK_LENGTH) }),

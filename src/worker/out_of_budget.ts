@@ -37,16 +37,20 @@ export function outcomeAfterCutoff(
   index: number,
   outcome: Outcome,
   { resource, doesNotFit }: Cutoff,
-  canRetryFree: boolean,
+  canSave: boolean,
 ): Outcome {
   if (call.faults[index] !== undefined || !resultsFromCutoff(call, outcome, resource)) return outcome;
   if (doesNotFit === undefined)
-    return outcome.kind === "ignored" ? { ...outcome, isFree: canRetryFree } : { kind: "interrupted" };
-  // A workflow reports this itself, as a failed step or a blocked run.
-  const reported = call.jobs[index]?.engine && ({ isReported: true } as const);
-  if (outcome.kind !== "ignored") return { kind: "threw", error: new Error(doesNotFit), ...reported };
+    return outcome.kind === "ignored" ? { ...outcome, isFree: canSave } : { kind: "interrupted" };
+  const job = call.jobs[index] as ActiveJob;
+  // A workflow reports this itself, as a failed step or a blocked run. It also counts for its steps.
+  const reported = job.engine && ({ isReported: true } as const);
+  // A broker that saves nothing has only the count of attempts.
+  const counted = !job.isRun && { wholeBudgets: canSave ? job.work.addWholeBudget() : job.attempt };
+  if (outcome.kind !== "ignored")
+    return { kind: "threw", error: new Error(doesNotFit), ...reported, ...counted };
   const reason = `${doesNotFit}. Its handler also ignored its aborted signal`;
-  return { ...outcome, isFree: false, reason, ...reported };
+  return { ...outcome, isFree: false, reason, ...reported, ...counted };
 }
 
 function resultsFromCutoff(call: ActiveCall, outcome: Outcome, resource: Resource): boolean {

@@ -14,7 +14,7 @@ import {
 import { namedError } from "../define/on_error.ts";
 import { isSchedule, type ScheduleKeeper } from "../define/schedule.ts";
 import { readMembership } from "../job/groups/headers.ts";
-import { attemptOf, isNearLastAttempt, overrunOf, runsAlone } from "../job/saved.ts";
+import { attemptOf, isAloneAfterCrash, overrunOf, runsAlone } from "../job/saved.ts";
 import { type JobTraits, ORDINARY_JOB } from "../loop/held_work.ts";
 import type { Runner } from "../loop/runner.ts";
 import { sendRequest } from "../loop/send_request.ts";
@@ -152,15 +152,12 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
 }
 
 /**
- * True for a job that lost its worker before and has few attempts left. See loop/last_chances.ts.
- *
- * The attempt before the last also counts, from the third attempt on. Jobs lose attempts together, so a
- * healthy one would otherwise die of a single crash that it did not cause.
+ * True for a job that lost its worker before, and now has to run alone. See loop/last_chances.ts.
  *
  * A run charges a crash to its steps, so the same rule counts their attempts. The run saves such steps in
  * `aloneFor`, and is a last chance until they have ended.
  */
 export function isLastChance(delivery: Delivery, maxAttempts: number): boolean {
   if (runsAlone(delivery)) return true;
-  return delivery.suspect && !isSchedule(delivery) && isNearLastAttempt(attemptOf(delivery), maxAttempts);
+  return delivery.suspect && !isSchedule(delivery) && isAloneAfterCrash(attemptOf(delivery), maxAttempts);
 }

@@ -10,7 +10,7 @@ import type { Step } from "../define/run.ts";
 import { encodeValue } from "../define/values.ts";
 import type { StepSettings } from "../define/workflow.ts";
 import { describeFailure, describeThrown, stackOf } from "../errors.ts";
-import { type BackoffContext, retryDelay } from "../job/running/backoff.ts";
+import { retryDelay } from "../job/running/backoff.ts";
 import type { JobSpending } from "../job/running/job_budget.ts";
 import { isPermanent } from "../job/running/permanent_errors.ts";
 import type { CallOutcome } from "../job/saved_run.ts";
@@ -60,6 +60,7 @@ type End =
   | { readonly isInterrupted: true };
 
 const FAILED = "A step has failed, and does not run again";
+const ONLY_ATTEMPT = "The step was interrupted in its only attempt, and may have acted";
 const INTERRUPTED: End = { isInterrupted: true };
 
 class Attempt {
@@ -247,6 +248,11 @@ export class Attempts {
       return { ...end.success, isHidden: attempt.settings.isHidden };
     if ("error" in end) return this.fail(call, attempt.settings, end.error, end.why);
     if (attempt.hasBegun && !call.isClosed) this.cutOff.push(call);
+    // An only attempt counts once it has begun. Even a closed step would run again, if it has an undo.
+    if (attempt.hasBegun && attempt.settings.maxAttempts === 1 && (!call.isClosed || call.hasUndo)) {
+      const why = this.#interruption?.message ?? "The worker could not go on with its run";
+      return this.fail(call, attempt.settings, new Error(`${ONLY_ATTEMPT}. ${why}`), "cut");
+    }
     this.#deps.journal.add({
       type: "stop",
       at: this.#now,
@@ -270,7 +276,8 @@ export class Attempts {
       const stack = thrown instanceof Error ? stackOf(thrown)?.slice(0, 2_000) : undefined;
       return { error: plainError(thrown), stack, isUnanswered: why && true };
     }
-    const retryInMs = backoffMs(settings, thrown, platform, { attempt, log, step: call.label });
+    const random = (): number => platform.random();
+    const retryInMs = retryDelay({ ...settings, attempt, random, log, step: call.label }, thrown);
     if (!call.isClosed) log.warn("A step has failed, and runs again", { ...fields, retryInMs });
     journal.add({
       type: "stop",
@@ -327,17 +334,4 @@ export class Attempts {
   abandon(): void {
     for (const attempt of [...this.running.values(), ...this.#late]) this.#end(attempt, INTERRUPTED);
   }
-}
-
-/** Returns the delay after this attempt has failed, in milliseconds. */
-export function backoffMs(
-  { retryDelayMs }: StepSettings,
-  thrown: unknown,
-  platform: Platform,
-  failed: Pick<BackoffContext, "attempt" | "log" | "step">,
-): number {
-  const random = (): number => platform.random();
-  return retryDelayMs
-    ? retryDelay({ ...failed, retryDelayMs, random }, thrown)
-    : Math.floor(Math.min(500 * 2 ** failed.attempt, 600_000) * (1 + random() / 5));
 }

@@ -1,10 +1,10 @@
 /**
- * Steps whose worker has vanished. Their last attempts run alone, as `worker/last_chances.ts` describes.
+ * Steps whose worker has vanished. Their later attempts run alone, as `loop/last_chances.ts` describes.
  *
  * @module
  */
 import type { StepSettings } from "../define/workflow.ts";
-import { isNearLastAttempt } from "../job/saved.ts";
+import { isAloneAfterCrash } from "../job/saved.ts";
 import type { CallOutcome } from "../job/saved_run.ts";
 import type { Attempts } from "./attempts.ts";
 import type { Call, Journal } from "./journal/journal.ts";
@@ -24,7 +24,7 @@ export function chargeCrash(
   // A step whose start may be newer than a cancel may never have begun, and must not do so now.
   const isNewer = controlsIn(signals).some(({ version = Infinity }) => version <= (call.startVersion ?? -1));
   const outcome = attempts.fail(call, settings, new Error(CRASHED), isNewer ? "silent" : "cut");
-  if (outcome === undefined && isNearLastAttempt(call.failures + 1, settings.maxAttempts))
+  if (outcome === undefined && isAloneAfterCrash(call.failures + 1, settings.maxAttempts))
     text.set({ aloneFor: [...(text.fields.aloneFor ?? []), call.number] });
   return outcome;
 }

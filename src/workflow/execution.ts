@@ -16,6 +16,7 @@ import type { ContextScope } from "../job/running/app_context.ts";
 import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
+import { retriesIfTooBig } from "../job/running/sparse_retries.ts";
 import { attemptOf, readSaved, runsAlone } from "../job/saved.ts";
 import type { CallOutcome, JournalEntry, SavedRun } from "../job/saved_run.ts";
 import { shownId } from "../names.ts";
@@ -59,6 +60,8 @@ import {
 import { unreadable } from "./unreadable.ts";
 
 const RELEASED: Conclusion = { verdict: () => ({ kind: "release" }), outcome: { kind: "interrupted" } };
+
+const IGNORED_ABORT = "A step did not end in time. Pass its signal on, or split it into smaller steps";
 
 /** A run that wakes often keeps its worker through sleeps this short, during the first second of a delivery. */
 const STAY = { sleepMs: 50, withinMs: 1_000 } as const;
@@ -375,9 +378,15 @@ export class Execution implements RunEngine {
     text.add(entry);
     if (entry.type === "stop" || entry.type === "end") endOutput(this.#run, entry, this.#replay.hasEnded);
     if (entry.type === "halt") reportHalt(this.#run, entry, this.#replay.thrown);
+    if (text.fields.wholeBudgets && this.#endsStep(entry)) text.set({ wholeBudgets: 0 });
     if (entry.type === "start") setStatus(text, "running");
     if (entry.type === "control") this.work.wasControlled = true;
     if (entry.type !== "log") this.work.recorded();
+  }
+
+  /** True if a step has its outcome, or the run goes back to an earlier one. */
+  #endsStep(entry: JournalEntry): boolean {
+    return entry.type === "end" ? isStep(this.#journal.calls[entry.call] as Call) : entry.type === "rewind";
   }
 
   /** Ends the delivery without the journal. With a reason, the run is blocked. */
@@ -653,13 +662,12 @@ export class Execution implements RunEngine {
       if (next[1] !== undefined) this.#hold(next[0], next[1]);
     let ending = this.#ending ?? RELEASED;
     if (ending === RELEASED && doesNotFit !== undefined) {
-      for (const call of attempts.cutOff) {
-        const last = attempts.fail(call, this.#replay.stepOf(call).settings, new Error(doesNotFit), "cut");
-        if (last !== undefined) this.#hold(call, last);
-      }
+      this.#failTooBig(doesNotFit);
       // The next drain must not begin with this run again.
-      ending = this.#later(attempts.cutOff.length > 0 ? PAUSE_MS : block(this.#run, doesNotFit), outcome);
-    } else if (hadSteps && plain.kind === "retry") ending = this.#later(plain.delayMs, outcome);
+      const delayMs = attempts.cutOff.length > 0 ? PAUSE_MS : block(this.#run, doesNotFit);
+      ending = this.#later(delayMs, outcome, doesNotFit);
+    } else if (hadSteps && plain.kind === "retry")
+      ending = this.#later(plain.delayMs, outcome, IGNORED_ABORT);
     this.#ending = ending;
     this.#wake();
     const run = this.#run;
@@ -676,12 +684,26 @@ export class Execution implements RunEngine {
     return { outcome: ending.outcome, ...this.work.complete(conclude, goOn), isWhole: true };
   }
 
+  /** Counts an attempt of each step that a drain's whole budget was too small for. */
+  #failTooBig(message: string): void {
+    const { text } = this.work;
+    const wholeBudgets = (text.fields.wholeBudgets ?? 0) + 1;
+    // A step's only attempt has been counted already.
+    const open = this.#attempts.cutOff.filter(({ outcome }) => outcome === undefined);
+    if (open.length > 0) text.set({ wholeBudgets });
+    for (const call of open) {
+      const own = this.#replay.stepOf(call).settings;
+      const settings = { ...own, ...retriesIfTooBig(own, wholeBudgets) };
+      const last = this.#attempts.fail(call, settings, new Error(message), "cut");
+      if (last !== undefined) this.#hold(call, last);
+    }
+  }
+
   #hold(call: Call, outcome: CallOutcome): void {
     this.#journal.add({ type: "end", at: this.#now, call: call.number, ...outcome, isHeld: true });
   }
 
-  #later(delayMs: number, outcome: Outcome): Conclusion {
-    const error = "A step did not end in time. Pass its signal on, or split it into smaller steps";
+  #later(delayMs: number, outcome: Outcome, error: string): Conclusion {
     const name = this.#attempts.cutOff[0]?.label ?? OUTSIDE_STEPS;
     const verdict = ({ text, now }: RunState): Verdict => {
       text.set({ awaits: [{ kind: "retry", name, until: now + delayMs }] });

@@ -5,7 +5,7 @@
  * @module
  */
 import { describeFailure } from "../errors.ts";
-import { backoffMs } from "./attempts.ts";
+import { retryDelay } from "../job/running/backoff.ts";
 import { hashOfCode } from "./code_hash.ts";
 import { STUCK_RUN_REASON } from "./plan.ts";
 import type { Replay } from "./replay.ts";
@@ -40,7 +40,8 @@ export function stalled(
   const { journal, text, workflow, context, log, now } = run;
   if (failedRead !== undefined) {
     const [attempt, error] = [journal.retries.length + 1, describeFailure(failedRead.error)];
-    const retryInMs = backoffMs(workflow.steps, failedRead.error, context.platform, { attempt, log });
+    const random = (): number => context.platform.random();
+    const retryInMs = retryDelay({ ...workflow.steps, attempt, random, log }, failedRead.error);
     log.warn("The code outside steps has failed, and runs again", { attempt, error, retryInMs });
     const site = { kind: "step", id: run.delivery.id, step: OUTSIDE_STEPS, attempt, isFinal: false } as const;
     context.failed(failedRead.error, site);

@@ -1,27 +1,34 @@
-import type { BackoffOptions } from "../../define/options.ts";
+/**
+ * The delay before a retry, for jobs and steps.
+ *
+ * @module
+ */
+import { type BackoffOptions, DEFAULT_RETRIES } from "../../define/backoff_options.ts";
 import { cutErrorText, describeThrown } from "../../errors.ts";
 import type { Log } from "../../log.ts";
-import { fullJitter, ignoreRejection, isPromise } from "../../util/async.ts";
+import { ignoreRejection, isPromise } from "../../util/async.ts";
 import { expectedDuration, parseDuration } from "../../util/parse_duration.ts";
 import { invalid } from "../../util/validate.ts";
+
+/** Jitter only shortens a delay, so `max` stays the longest wait. */
+const JITTER_SHARE = 0.1;
 
 export interface BackoffContext {
   /** The attempt that has failed. */
   readonly attempt: number;
-  readonly retryDelayMs: BackoffOptions | ((attempt: number, error: unknown) => unknown);
+  readonly retryDelayMs: BackoffOptions | ((attempt: number, error: unknown) => unknown) | undefined;
   readonly random: () => number;
   /** Gets the mistake of a faulty function, with the name of the step. */
   readonly log?: Log;
   readonly step?: string;
 }
 
+/** Returns the delay after an attempt has failed, in whole milliseconds. */
 export function retryDelay(
   { attempt, retryDelayMs, random, log, step }: BackoffContext,
   error?: unknown,
 ): number {
-  if (typeof retryDelayMs !== "function") {
-    return fullJitter(attempt, random(), retryDelayMs.baseMs ?? 1_000, retryDelayMs.maxMs ?? 600_000);
-  }
+  if (typeof retryDelayMs !== "function") return doublingDelay(attempt, random(), retryDelayMs);
   let mistake: string;
   try {
     const delay = retryDelayMs(attempt, error);
@@ -36,11 +43,18 @@ export function retryDelay(
     mistake = `It threw ${cutErrorText(describeThrown(thrown))}`;
   }
   // A faulty backoff function must not cost the job: use the default.
-  const retryInMs = fullJitter(attempt, random(), 1_000, 600_000);
+  const retryInMs = doublingDelay(attempt, random());
   log?.error("The backoff function is faulty, so the retry gets a default delay", {
     ...(step && { step }),
     error: mistake,
     retryInMs,
   });
   return retryInMs;
+}
+
+function doublingDelay(attempt: number, random: number, backoff: BackoffOptions = {}): number {
+  const { baseMs = DEFAULT_RETRIES.baseMs, maxMs = DEFAULT_RETRIES.maxMs } = backoff;
+  // The limit keeps the power finite. maxMs is reached before.
+  const fullMs = Math.min(maxMs, baseMs * 2 ** Math.min(attempt - 1, 53));
+  return fullMs - Math.floor(fullMs * JITTER_SHARE * random);
 }

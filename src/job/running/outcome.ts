@@ -13,6 +13,8 @@ export type Outcome =
       readonly error: unknown;
       readonly isFinal?: boolean;
       readonly isReported?: true;
+      /** Set if the job has used up a drain's whole budget: how often, since its last finished step. */
+      readonly wholeBudgets?: number;
     }
   /**
    * The handler sleeps, or waits for a signal, a child or the next attempt of a step. With `isFinal`, nothing
@@ -56,4 +58,5 @@ export type Outcome =
       /** Replaces the usual text of the failure. */
       readonly reason?: string;
       readonly isFree?: boolean;
+      readonly wholeBudgets?: number;
     };

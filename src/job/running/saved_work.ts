@@ -203,11 +203,12 @@ export class SavedWork implements Work {
   markProgress(): void {
     if (this.hasNewStep) return;
     this.hasNewStep = true;
-    const { freeAttempts, longRuns, overranAfterMs, overranAfterRequests } = this.#saved;
+    const { freeAttempts, longRuns, wholeBudgets, overranAfterMs, overranAfterRequests } = this.#saved;
     // An appended line cannot remove a field, so these become 0.
     this.#add({
       freeAttempts: this.#freeIfKilled ?? freeAttempts,
       longRuns: longRuns && 0,
+      wholeBudgets: wholeBudgets && 0,
       overranAfterMs: overranAfterMs && 0,
       overranAfterRequests: overranAfterRequests && 0,
     });
@@ -329,6 +330,18 @@ export class SavedWork implements Work {
     const longRuns = (this.#saved.longRuns ?? 0) + 1;
     this.#add({ longRuns });
     return longRuns;
+  }
+
+  /** Counts an attempt that used up a drain's whole budget. Returns how many there were. */
+  addWholeBudget(): number {
+    const wholeBudgets = (this.#saved.wholeBudgets ?? 0) + 1;
+    this.#add({ wholeBudgets });
+    return wholeBudgets;
+  }
+
+  /** Call when the job becomes a dead letter, so that a redrive starts these counts again. */
+  forgetBudgets(): void {
+    if (this.#saved.longRuns || this.#saved.wholeBudgets) this.#add({ longRuns: 0, wholeBudgets: 0 });
   }
 
   setDead(): void {

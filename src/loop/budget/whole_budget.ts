@@ -109,8 +109,11 @@ export class WholeBudget {
     // A drain that outlasts every refusal has no better chance to offer.
     const isLong = hadHalf || (isTime ? wasEarly : hadOptionalRequests || requests.renewed?.isShared);
     const longCalls = isLong ? interrupted.countLongCall() : 0;
-    if ((hadWhole && !this.hadErrors) || longCalls > FORGIVEN_OVERRUNS)
+    if ((hadWhole && !this.hadErrors) || longCalls > FORGIVEN_OVERRUNS) {
+      // The job's retry comes later, when the memo may have forgotten it.
+      if (!isTime && isSingle) interrupted.noteRequests();
       return tooBigMessage(isTime ? maxMs : requests.limit, lackedResource) + cure;
+    }
     const costs = this.#drain.costsOf(queue);
     if (!isTime || !isSingle) costs.needsWholeBudget = true;
     // The next drain may run in another process. Only the job can tell it not to try the same again.
@@ -122,5 +125,6 @@ export class WholeBudget {
 function tooBigMessage(limit: number, resource: Resource): string {
   const unit = resource === "time" ? "ms" : "requests";
   const amount = limit === NEVER ? unit : `${limit} ${unit}`;
-  return `The job does not fit into one drain: it used up the budget of ${amount}, and finished no step. Split it into smaller steps, or give the drain more ${resource}`;
+  const orHangs = resource === "time" ? ". If one of its calls hangs, give that call a timeout" : "";
+  return `The job does not fit into one drain: it used up the budget of ${amount}, and finished no step. Split it into smaller steps, or give the drain more ${resource}${orHangs}`;
 }
