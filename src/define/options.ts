@@ -62,8 +62,8 @@ export interface HandlerOptions {
    */
   readonly limits?: QueueRules;
   /**
-   * True if some jobs are meant to have no `key`, although `limits.perKey` ignores them. Otherwise the first
-   * such job logs a warning. Default false.
+   * True if some jobs are meant to have no `key`, although `limits.perKey` ignores them. Otherwise an enqueue
+   * without a key is refused. Default false.
    */
   readonly keyOptional?: boolean;
   /**
@@ -274,8 +274,6 @@ export interface ResolvedOptions {
   readonly keepDone: Required<KeepDoneOptions> | undefined;
   readonly keepDead?: { readonly forMs?: number | undefined; readonly most?: number | undefined };
   readonly onFailure?: QueueRef | undefined;
-  /** @internal True if the queue has limits for keys, and no job is meant to escape them. */
-  readonly expectsKeys?: boolean;
   /** The next three are set by the options `context` and `headers` of `createJobs`. */
   readonly createContext?: CreateContext | undefined;
   readonly inheritsHeaders?: boolean | undefined;
@@ -347,7 +345,6 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     keepDone: given.keepDone,
     ...(given.keepDead && { keepDead: given.keepDead }),
     ...(given.onFailure && { onFailure: given.onFailure }),
-    ...(!given.keyOptional && Object.values(rules.perKey ?? {}).some(Boolean) && { expectsKeys: true }),
     claimAhead: given.claimAhead !== false && !startsAtOnce && !isLimited,
     // Hosts kill drains. That would take the only retry of each job that was claimed ahead.
     claimAheadInDrains: given.claimAhead ?? maxAttempts > 2,

@@ -7,9 +7,10 @@ import * as v from "valibot";
 import { InvalidOptionError } from "../errors.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
 import { callable, flag, invalid, isRecord, options, validate, validateValue } from "../util/validate.ts";
+import { DEFAULT_RETRIES } from "./backoff_options.ts";
 import type { QueueName } from "./enqueue_options.ts";
 import type { HandlerOptionsInput } from "./handler_durations.ts";
-import { type HandlerOptions, type ResolvedOptions, resolveStepOptions } from "./options.ts";
+import { type HandlerOptions, type RetrySettings, resolveStepOptions } from "./options.ts";
 import type { Run, RunStepOptions } from "./run.ts";
 
 export interface WorkflowOptions
@@ -21,10 +22,7 @@ export interface WorkflowOptions
   readonly concurrency?: number;
   /** The attempts of each step. Default 16. */
   readonly maxAttempts?: number;
-  /**
-   * The delays between attempts. Default: they double from a second to ten minutes, over an hour in all.
-   * With `base` or `max`, each is a random share of such a delay, so a step gives up in about half the time.
-   */
+  /** The delays between attempts. Default: they double from a second to ten minutes, over an hour in all. */
   readonly backoff?: RunStepOptions["backoff"];
   /** The longest time of one attempt of a step. Default ten minutes. */
   readonly timeout?: Duration;
@@ -40,9 +38,7 @@ export interface WorkflowOptions
   readonly keepDone?: HandlerOptionsInput["keepDone"];
 }
 
-export interface StepSettings extends Pick<ResolvedOptions, "maxAttempts"> {
-  /** Undefined for the default. */
-  readonly retryDelayMs: ResolvedOptions["retryDelayMs"] | undefined;
+export interface StepSettings extends RetrySettings {
   readonly timeoutMs: number;
   readonly isHidden?: true | undefined;
 }
@@ -60,7 +56,11 @@ export interface RunsWorkflows {
   runWorkflow(workflow: Workflow): Promise<unknown>;
 }
 
-const DEFAULT_STEPS: StepSettings = { maxAttempts: 16, retryDelayMs: undefined, timeoutMs: 600_000 };
+const DEFAULT_STEPS: StepSettings = {
+  maxAttempts: DEFAULT_RETRIES.maxAttempts,
+  retryDelayMs: undefined,
+  timeoutMs: 600_000,
+};
 const WEEK_MS = 7 * 86_400_000;
 /** A run is a dead letter after its worker has crashed this often in a row without storing anything. */
 export const MAX_CRASHES = 10;

@@ -24,6 +24,7 @@ import { ignoreRejection, withDeadline } from "../util/async.ts";
 import { timeSpan } from "../util/duration_text.ts";
 import type { ActiveCall } from "./active_call.ts";
 import type { ActiveJob } from "./active_job.ts";
+import { logDuplicates } from "./follow_up_ids.ts";
 import type { HandOver } from "./hand_over.ts";
 import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
 import { LATE_MS } from "./history/activity.ts";
@@ -84,6 +85,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
       sendRequest(queue, context.broker.name, request, history && { history: history.write });
     const reply = await (this.handOver?.claimAfter(request, send) ?? send());
     history?.confirm(reply.history);
+    if (reply.duplicates) logDuplicates(context, request, reply.duplicates, state.failures > 0);
     if (state.worker.isDrain) this.#schedules.answered(request);
     // If the paused keys cannot be read, the request is repeated and brings the same jobs.
     const reading = reply.claimed && this.keys.refresh(reply.claimed);

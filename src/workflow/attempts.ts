@@ -10,6 +10,7 @@ import type { Step } from "../define/run.ts";
 import { encodeValue } from "../define/values.ts";
 import type { StepSettings } from "../define/workflow.ts";
 import { describeFailure, describeThrown, stackOf } from "../errors.ts";
+import { isInUndo, runForUndo } from "../job/enqueue/undo_jobs.ts";
 import { retryDelay } from "../job/running/backoff.ts";
 import type { JobSpending } from "../job/running/job_budget.ts";
 import { isPermanent } from "../job/running/permanent_errors.ts";
@@ -95,6 +96,8 @@ export class Attempts {
   /** The attempts whose functions have not returned, also those that have timed out or were closed. */
   readonly #unreturned = new Map<Attempt, Promise<void>>();
   readonly #deps: AttemptsDeps;
+  /** True if the run follows from an undo. */
+  readonly #isForUndo = isInUndo();
   #interruption: Error | undefined;
 
   constructor(deps: AttemptsDeps) {
@@ -190,8 +193,11 @@ export class Attempts {
         return controller.signal;
       },
     };
-    const run = (): unknown =>
-      platform.asyncContext ? platform.asyncContext.run(attempt, () => work(step)) : work(step);
+    const { asyncContext } = platform;
+    const run = (): unknown => {
+      if (call.kind === "undo" || this.#isForUndo) return runForUndo(asyncContext, attempt, () => work(step));
+      return asyncContext ? asyncContext.run(attempt, () => work(step)) : work(step);
+    };
     return around
       ? around(run, { name: call.name, isUndo: call.kind === "undo", attempt: step.attempt })
       : run();

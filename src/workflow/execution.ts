@@ -24,7 +24,6 @@ import { plainError } from "../util/plain_error.ts";
 import { setAlarm } from "./alarm.ts";
 import { Attempts } from "./attempts.ts";
 import { cache, type KeptFunction, takeCached } from "./cache.ts";
-import { CHANGES_VARIABLE, newlyChangedVariable } from "./changed_variables.ts";
 import { chargeCrash, mustRunAlone } from "./crashes.ts";
 import { finishedEarly } from "./early_end.ts";
 import { crashed, finished, redriven, restarted } from "./ending.ts";
@@ -257,7 +256,7 @@ export class Execution implements RunEngine {
 
   #runHost(): RunHost {
     const { platform, queue, broker, log } = this.#context;
-    const { warnIfUndeclared } = this.#context.options;
+    const { warnIfUndeclared, declared } = this.#context.options;
     const { scope } = this.#job;
     const value = scope?.value;
     return {
@@ -266,7 +265,15 @@ export class Execution implements RunEngine {
         return value;
       },
       queue: queue as QueueRef,
-      target: () => ({ broker, platform, log, warnIfUndeclared, inherited: this.#job.headersForNewJob() }),
+      target: () => ({
+        broker,
+        platform,
+        log,
+        warnIfUndeclared,
+        declared,
+        creator: this.#job.delivery,
+        inherited: this.#job.headersForNewJob(),
+      }),
       now: () => this.#now,
       ...reporting(this.#job, this.#attempts, () => (this.#ending ? undefined : this.#run)),
     };
@@ -571,8 +578,7 @@ export class Execution implements RunEngine {
     // Undos add no values, and a run that has to end must not wait.
     if (call.kind === "step" && !call.isClosed && !this.#hasMemory()) return false;
     const step = this.#replay.stepOf(call);
-    const variable = newlyChangedVariable(this.#workflow.fn, step.work);
-    if (variable) this.#job.log.warn(CHANGES_VARIABLE, { step: call.name, variable });
+    this.#replay.begunSteps.add(call);
     attempts.start(call, step, this.work.text.version);
     return true;
   }

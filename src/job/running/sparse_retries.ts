@@ -4,8 +4,9 @@
  *
  * @module
  */
-import type { RetrySettings } from "../../define/options.ts";
+
 import { DEFAULT_RETRIES } from "../../define/backoff_options.ts";
+import type { RetrySettings } from "../../define/options.ts";
 
 /** The delays between four attempts, in milliseconds. */
 const SPARSE_DELAYS_MS: readonly number[] = [60_000, 600_000, 3_600_000];
@@ -23,10 +24,14 @@ export function retriesIfTooBig(settings: RetrySettings, wholeBudgets: number): 
 }
 
 /** Returns the settings for a broker that ends a job after this many deliveries. */
-export function retriesWithin({ maxAttempts, retryDelayMs }: RetrySettings, deliveries: number): RetrySettings {
+export function retriesWithin(
+  { maxAttempts, retryDelayMs }: RetrySettings,
+  deliveries: number,
+): RetrySettings {
   const isCutShort = deliveries < Math.min(maxAttempts, DEFAULT_RETRIES.maxAttempts);
   // The last retry waits an hour, the one before it ten minutes, and all earlier ones a minute.
-  const sparse = (attempt: number): number => SPARSE_DELAYS_MS.at(Math.max(-3, attempt - deliveries)) as number;
+  const sparse = (attempt: number): number =>
+    SPARSE_DELAYS_MS.at(Math.max(-3, attempt - deliveries)) as number;
   return {
     maxAttempts: Math.min(maxAttempts, deliveries),
     retryDelayMs: retryDelayMs ?? (isCutShort ? sparse : undefined),
