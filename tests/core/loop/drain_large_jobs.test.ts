@@ -1,7 +1,9 @@
 /** Tests jobs that a drain's budget cuts short: healthy ones finish, and those that never fit die. */
+
 import { describe, expect, test } from "bun:test";
 import { defineWorker, drain, type Job, PermanentError, queue } from "../../../src/mod.ts";
 import { define, drained } from "../../support/draining.ts";
+import { inFirstAttempt, SPARE_ATTEMPT } from "../../support/first_attempt.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 
 noStrayRejections();
@@ -19,6 +21,10 @@ async function call(job: Job<unknown>, times: number) {
   for (let index = 0; index < times; index++) await job.fetch("http://127.0.0.1/");
 }
 
+/** Returns a worker whose jobs become dead letters if an interruption costs them an attempt. */
+const losingNoAttempt = (handler: (job: Job<unknown>) => unknown) =>
+  define(inFirstAttempt(handler), SPARE_ATTEMPT);
+
 /** Runs drains a minute apart. Returns the number of jobs that they finished. */
 async function crons(world: World, worker: ReturnType<typeof define>, budget: object, runs: number) {
   let acked = 0;
@@ -34,7 +40,11 @@ describe.each([1, 5])("with concurrency %d", (concurrency) => {
     const world = newWorld();
     await world.add(1, { id: "large" });
     await world.add(20);
-    const worker = define((job) => call(job, job.id === "large" ? 60 : 1), { concurrency, maxAttempts: 3 });
+    const worker = define((job) => call(job, job.id === "large" ? 60 : 1), {
+      concurrency,
+      maxAttempts: 3,
+      backoff: {},
+    });
     expect(await crons(world, worker, { maxRequests: 50 }, 7)).toBe(20);
     expect(await world.peek("dead")).toMatchObject([
       { id: "large", attempts: 3, error: expect.stringContaining("the budget of 50 requests") },
@@ -53,7 +63,7 @@ describe.each([1, 5])("with concurrency %d", (concurrency) => {
           id === "large"
             ? new Promise((_, reject) => heeds && signal.addEventListener("abort", reject))
             : world.platform.sleep(300),
-        { concurrency, maxAttempts: 3 },
+        { concurrency, maxAttempts: 3, backoff: {} },
       );
       expect(await crons(world, worker, { maxMs: 10_000 }, 8)).toBe(40);
       expect(await world.peek("dead")).toMatchObject([
@@ -62,12 +72,15 @@ describe.each([1, 5])("with concurrency %d", (concurrency) => {
     },
   );
 
-  test("jobs that only fit one at a time finish with their only attempt", async () => {
+  test("jobs that only fit one at a time finish in their first attempt", async () => {
     const world = newWorld();
     const names = ["a", "b", "c"];
     for (const name of names) await world.add(3, {}, name);
     const queues = names.map((name) =>
-      queue(name).handle((job) => call(job, 35), { concurrency, maxAttempts: 1 }),
+      queue(name).handle(
+        inFirstAttempt((job) => call(job, 35)),
+        { ...SPARE_ATTEMPT, concurrency },
+      ),
     );
     expect(await crons(world, defineWorker({ queues }), { maxRequests: 50 }, 14)).toBe(9);
   });
@@ -78,7 +91,7 @@ test("a long job that starts late and ignores its signal keeps its attempt, and 
   await world.add(10);
   await world.add(1, { id: "long" });
   await world.add(10);
-  const worker = define(({ id }) => world.platform.sleep(id === "long" ? 8_000 : 400), { maxAttempts: 1 });
+  const worker = losingNoAttempt(({ id }) => world.platform.sleep(id === "long" ? 8_000 : 400));
   expect(await crons(world, worker, { maxMs: 10_000 }, 3)).toBe(21);
 });
 
@@ -90,9 +103,7 @@ test.each([
   const world = newWorld();
   await world.add(15);
   await world.add(1, { id: "large" });
-  const worker = define((job) => call(job, job.id === "large" ? 30 : 1).catch(() => fail(job)), {
-    maxAttempts: 1,
-  });
+  const worker = losingNoAttempt((job) => call(job, job.id === "large" ? 30 : 1).catch(() => fail(job)));
   expect(await crons(world, worker, { maxRequests: 50 }, 2)).toBe(16);
 });
 
@@ -118,12 +129,9 @@ describe("steps", () => {
   test("that were saved make an overrun free", async () => {
     const world = newWorld();
     await world.add(1);
-    const worker = define(
-      async (job) => {
-        for (const ms of [4_000, 13_000]) await job.step(`${ms}`, () => world.platform.sleep(ms));
-      },
-      { maxAttempts: 1 },
-    );
+    const worker = losingNoAttempt(async (job) => {
+      for (const ms of [4_000, 13_000]) await job.step(`${ms}`, () => world.platform.sleep(ms));
+    });
     expect(await crons(world, worker, { maxMs: 16_000 }, 2)).toBe(1);
   });
 
@@ -199,9 +207,8 @@ describe("a refusal that the handler catches", () => {
 test("50 parallel steps of two requests finish", async () => {
   const world = newWorld();
   await world.add(1);
-  const worker = define(
-    (job) => Promise.all(Array.from({ length: 50 }, (_, step) => job.step(`${step}`, () => call(job, 2)))),
-    { maxAttempts: 1 },
+  const worker = losingNoAttempt((job) =>
+    Promise.all(Array.from({ length: 50 }, (_, step) => job.step(`${step}`, () => call(job, 2)))),
   );
   expect(await crons(world, worker, { maxRequests: 50 }, 5)).toBe(1);
 });

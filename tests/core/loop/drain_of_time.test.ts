@@ -121,6 +121,7 @@ describe("a drain's budget of time", () => {
     const first = await drained(world, definition, { budget: { maxMs: 5_000 } });
     expect(first).toMatchObject({ jobs: 1, retried: 1, stopped: "time" });
     slow = false;
+    await world.platform.pass(60_000);
     const second = await drained(world, definition, { budget: { maxMs: 2_000 } });
     expect(second).toMatchObject({ jobs: 2, acked: 2, stopped: "empty" });
   });

@@ -1,17 +1,15 @@
 import { expect, test } from "bun:test";
 import { defineWorker, drain, queue } from "../../../src/mod.ts";
+import { SPARE_ATTEMPT } from "../../support/first_attempt.ts";
 import { World } from "../../support/world.ts";
 
 test("a job has not had the whole budget while claims of other queues are in flight", async () => {
   const world = new World({ roundTripMs: 2 });
   const { broker, platform } = world;
   platform.fetch = async () => new Response();
-  const work = queue("work").handle(
-    async (job) => {
-      for (let call = 0; call < 40; call++) await job.fetch("http://127.0.0.1/");
-    },
-    { maxAttempts: 1 },
-  );
+  const work = queue("work").handle(async (job) => {
+    for (let call = 0; call < 40; call++) await job.fetch("http://127.0.0.1/");
+  }, SPARE_ATTEMPT);
   const worker = defineWorker({
     queues: [work, ...["a", "b", "c", "d"].map((name) => queue(name).handle(() => {}))],
   });

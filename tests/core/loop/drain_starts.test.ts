@@ -1,10 +1,12 @@
 /** Tests that a drain starts only the jobs that it can finish, and says so if it could not. */
+
 import { describe, expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { platformAlone } from "../../../runtimes/platform/workers.ts";
 import { seededRandom } from "../../../runtimes/simulated.ts";
 import { drained } from "../../support/draining.ts";
+import { inFirstAttempt, SPARE_ATTEMPT } from "../../support/first_attempt.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 
 noStrayRejections();
@@ -175,11 +177,11 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     expect([ended, cutShort]).toEqual([15, 0]);
   });
 
-  test("a job keeps its only attempt if an outage has taken the time that it needed", async () => {
+  test("a job loses no attempt if an outage has taken the time that it needed", async () => {
     const world = newWorld(broker);
     await world.add(1);
     world.broker.fault = ({ at }) => (at < 3_000 ? "lost" : undefined);
-    const work = queue("work").handle(world.takes(21_000), { maxAttempts: 1 });
+    const work = queue("work").handle(inFirstAttempt(world.takes(21_000)), SPARE_ATTEMPT);
     expect((await crons(world, [work], { maxMs: 25_000 }, 2)).ended).toBe(1);
   });
 
@@ -187,10 +189,16 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     const world = newWorld(broker);
     await world.add(2_000, {}, "cheap");
     await world.add(3, {}, "costly");
-    const options = { concurrency: 10, maxAttempts: 1 };
+    const options = { ...SPARE_ATTEMPT, concurrency: 10 };
     const queues = () => [
-      queue("cheap").handle((job) => call(job, 1), options),
-      queue("costly").handle((job) => call(job, 35), options),
+      queue("cheap").handle(
+        inFirstAttempt((job) => call(job, 1)),
+        options,
+      ),
+      queue("costly").handle(
+        inFirstAttempt((job) => call(job, 35)),
+        options,
+      ),
     ];
     await crons(world, queues, { maxRequests: 50 }, 30);
     expect(await world.sizes("costly")).toMatchObject({ ready: 0, delayed: 0, dead: 0 });

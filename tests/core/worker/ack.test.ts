@@ -92,7 +92,8 @@ test("drains that refuse requests repeat no finished job, and fail none", async 
         job.ack();
       }
     },
-    { maxAttempts: 1 },
+    // A job that lost an attempt would be left, in its backoff of a day.
+    { maxAttempts: 2, claimAhead: false },
   );
   platform.fetch = async () => new Response();
   for (let n = 0; n < 200 && finished.length < 200; n++) await drain({ maxRequests: 50 });

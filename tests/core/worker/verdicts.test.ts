@@ -77,7 +77,7 @@ describe("verdicts", () => {
       ],
       [
         { kind: "threw", error: new Error("x") },
-        { kind: "retry", delayMs: 100, error: "Error: x" },
+        { kind: "retry", delayMs: 190, error: "Error: x" },
       ],
       [
         { kind: "threw", error: new PermanentError("x") },
@@ -89,7 +89,7 @@ describe("verdicts", () => {
       ],
       [
         { kind: "retry", delayMs: undefined, reason: undefined },
-        { kind: "retry", delayMs: 100, error: "the handler asked for a retry" },
+        { kind: "retry", delayMs: 190, error: "the handler asked for a retry" },
       ],
     ];
     for (const [outcome, verdict] of cases) expect<unknown>(verdictOf(outcome, context)).toEqual(verdict);

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import * as v from "valibot";
 import { PermanentError, queue, type Run, StepError } from "../../../src/mod.ts";
+import { inFirstAttempt } from "../../support/first_attempt.ts";
 import { app, fail, HOSTS, type Tools } from "./app.ts";
 
 const ONCE = { maxAttempts: 1 };
@@ -232,7 +233,12 @@ describe.each([...HOSTS])("in a %s", (host) => {
               () => see(mail),
               () => "swallowed",
             );
-          await run.step("send", ({ signal }) => send(signal), ONCE).catch(() => bounced++);
+          await run
+            .step(
+              "send",
+              inFirstAttempt(({ signal }) => send(signal)),
+            )
+            .catch(() => bounced++);
         }
         return bounced;
       });

@@ -58,7 +58,6 @@ describe.each([
     expect(first.line).toMatchObject({
       error: "Error: 503",
       tried: expect.stringMatching(/^3 attempts in 2m(\d+s)?$/),
-      fix: "To outlast an outage, raise maxAttempts and backoff",
     });
     expect([minutesOf(first.job), first.job.error]).toEqual([2, "Error: 503"]);
     expect((await jobs.find(mails, id)).triedMs).toBe(first.job.triedMs);
@@ -68,7 +67,7 @@ describe.each([
     await jobs.redrive(mails);
     expect((await listed("ready")).map((job) => job.triedMs)).toEqual([undefined]);
     const second = await dies();
-    expect([second.line.tried, second.line.fix]).toEqual(["3 attempts in 2h", undefined]);
+    expect(second.line.tried).toBe("3 attempts in 2h");
     expect(minutesOf(second.job)).toBe(120);
   });
 

@@ -1,7 +1,9 @@
 /** Steps that a drain's budget interrupts. */
+
 import { expect, test } from "bun:test";
 import type { Job } from "../../../../src/mod.ts";
 import { define, drained } from "../../../support/draining.ts";
+import { inFirstAttempt, SPARE_ATTEMPT } from "../../../support/first_attempt.ts";
 import { noStrayRejections, World } from "../../../support/world.ts";
 
 noStrayRejections();
@@ -37,10 +39,10 @@ test.each([
   await world.add(1);
   let results: unknown;
   const definition = define(
-    async (job) => {
+    inFirstAttempt(async (job) => {
       results = await handler(job);
-    },
-    { maxAttempts: 1 },
+    }),
+    SPARE_ATTEMPT,
   );
   for (let run = 0; run < 10; run++) await drained(world, definition, { budget: { maxRequests: 50 } });
   expect(results).toEqual(numbers);

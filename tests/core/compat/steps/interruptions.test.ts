@@ -1,4 +1,5 @@
 /** Handlers that catch everything, while their worker stops, their drain ends or their time runs out. */
+
 import { describe, expect, test } from "bun:test";
 import { seededRandom } from "../../../../runtimes/simulated.ts";
 import {
@@ -10,6 +11,7 @@ import {
   queue,
 } from "../../../../src/mod.ts";
 import { define } from "../../../support/draining.ts";
+import { inFirstAttempt, SPARE_ATTEMPT } from "../../../support/first_attempt.ts";
 import { sized } from "../../../support/sized.ts";
 import { noStrayRejections, World } from "../../../support/world.ts";
 
@@ -100,7 +102,7 @@ async function run(seed: number, host: "worker" | "drain", stopMs?: number) {
     for (const part of plan) results.push(await one(part));
     return results;
   };
-  const definition = define(handler as never, { maxAttempts: 1, keepDone: {} }, { graceMs: 0 });
+  const definition = define(handler as never, { ...SPARE_ATTEMPT, keepDone: {} }, { graceMs: 0 });
   await world.add(1);
   if (stopMs !== undefined) {
     const signal = new AbortController();
@@ -143,8 +145,8 @@ async function stopped(handler: (job: Job, world: World) => Promise<unknown>, op
   await world.add(1);
   for (const isLast of [false, true]) {
     const worker = await world.start(
-      (job) => handler(job, world),
-      { maxAttempts: 1, ...options },
+      inFirstAttempt((job: Job) => handler(job, world)),
+      { ...SPARE_ATTEMPT, ...options },
       { graceMs: 0 },
     );
     await (isLast ? world.untilEmpty() : world.platform.pass(25));
