@@ -187,7 +187,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
     async eddyFollowUps(batch: OutboxBatch & CallDepth): Promise<ObjectAnswer> {
       this.#events.began(batch.depth);
       this.#relay.eventBegan();
-      const answer = this.#queues.receive(batch);
+      const answer = this.#queues.receive(batch, options.log ?? consoleLog);
       this.#drains?.touched();
       return answer;
     }
