@@ -99,7 +99,6 @@ test.each([
   ["for the next claim of a backlog", { rate, state: { lastClaim: "empty" } }, true],
   ["not if no claim is due", { rate }, false],
   ["not during a claim", { rate, state: { pollAt: NOW, isClaiming: true } }, false],
-  ["not beside a call that fans out", { ...FANS_OUT, jobs: 1, calls: 1 }, false],
 ])("a queue wants a connection: %s", (_, own, wants) => {
   expect(wantsConnection(useOf(own), NOW)).toBe(wants);
 });

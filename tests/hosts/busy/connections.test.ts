@@ -58,6 +58,14 @@ describe("a backlog", () => {
     },
   );
 
+  test.concurrent.each(["a cron", "EDDY_DRAINS"])("of fan-outs repeats no call, with %s", async (setup) => {
+    await using app = await start(setup, { news: { handler: "fanOut", concurrency: 10 } });
+    await app.enqueue("news", 10, named);
+    void app.cron();
+    await withoutFailure(app, "all jobs are done", async () => !(await app.left("news")));
+    expect(app.service.callsOf("news")).toHaveLength(200);
+  });
+
   test.concurrent.each(BROKERS)(
     "of mails keeps its rate when connections become free, on %s",
     async (broker) => {

@@ -50,7 +50,15 @@ async function useJobs(job) {
   await Promise.all(held);
 }
 
+/** Calls 20 subscribers at once, with a client's timeout. */
+function fanOut({ queue, body }) {
+  const call = (_, n) =>
+    callService(queue, { name: `${body.name}-${n}`, ms: 300 }, AbortSignal.timeout(3_000));
+  return Promise.all(Array.from({ length: 20 }, call));
+}
+
 const HANDLERS = {
+  fanOut: (one, given) => one.handle(fanOut, given),
   job: (one, given) => one.handle(work, given),
   timed: (one, given) => one.handle(timedWork, given),
   printed: (one, given) => one.handle(printedWork, given),

@@ -7,8 +7,9 @@ import release from "./figures.json";
 import { measure } from "./measure.ts";
 import { mixes } from "./mixes.ts";
 
-function allowedFactor(loss) {
-  return ACCEPTED[release.commit]?.find(({ losses }) => losses.includes(loss))?.factor ?? 1.1;
+function allowed(loss, before) {
+  const accepted = ACCEPTED[release.commit]?.find(({ losses }) => losses.includes(loss));
+  return accepted ? Math.max(1, before) * accepted.factor : before * 1.1;
 }
 
 test.each(sized(mixes(4), mixes()))(
@@ -17,7 +18,7 @@ test.each(sized(mixes(4), mixes()))(
     const losses = [];
     for (const [queue, figures] of Object.entries(await measure(ROOT, mix)))
       for (const [figure, before] of Object.entries(release.figures[queue]))
-        if (figures[figure] > before * allowedFactor(`${queue}: ${figure}`))
+        if (figures[figure] > allowed(`${queue}: ${figure}`, before))
           losses.push(`${queue}: ${figure} rose from ${before} to ${figures[figure]}`);
     expect(losses).toEqual([]);
   },

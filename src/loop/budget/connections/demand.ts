@@ -46,7 +46,6 @@ export function connectionsTaken(use: ConnectionUse, now: number): number {
 export function wantsConnection(use: ConnectionUse, now: number): boolean {
   const { queue } = use;
   if (use.makesRequests === false || !queue.takesJobs || queue.freeSlots === 0) return false;
-  if (use.learned.callsAlone > 0 && queue.calls.size > 0) return false;
   // It has claimed jobs that wait to start.
   if (queue.waiting.length > 0) return !queue.isFillingBatch(now);
   if (queue.isClaiming) return false;
