@@ -19,10 +19,13 @@ test("a batch's results have the declared type", async () => {
   await using app = testJobs(jobs);
   const [{ id }, parent] = [await jobs.enqueue(lengths, "tea"), await jobs.enqueue(parents, "milk")];
   await app.run();
-  const results: number[] = [
+  const results: (number | null)[] = [
     await jobs.result(lengths, id),
     await app.result(lengths, id),
     await jobs.result(parents, parent.id),
   ];
   expect(results).toEqual([3, 3, 4]);
+  // @ts-expect-error: a job without `ack(result)` has the result null
+  const length: number = await jobs.result(lengths, id);
+  expect(length).toBe(3);
 });

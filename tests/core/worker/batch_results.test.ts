@@ -11,7 +11,6 @@ import {
 import { testJobs } from "../../../runtimes/testing.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
-import { until } from "../../support/until.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
 
 setDefaultTimeout(240_000);
@@ -68,7 +67,6 @@ test.each(Object.keys(BROKERS))("sixteen tenants get only their own vectors on %
   expect(await jobs.result(books, id, { timeout: "2m" })).toEqual(pages.map((n) => vectorOf(n).at(-1)));
 });
 
-const SHARED = expect.stringContaining("job.ack(result)");
 const REUSED = {};
 const each = (act) => (batch) => batch.map(act);
 
@@ -77,10 +75,10 @@ test.each([
   ["an undefined result", each((job, n) => job.ack([undefined, 1][n]) ?? n), [null, 1], []],
   ["a reused object", each((job, n) => job.ack(Object.assign(REUSED, { n }))), [{ n: 0 }, { n: 1 }], []],
   ["the last result", each((job, n) => [job.ack(7), job.ack(n), job.ack(), job.retry()]), [0, 1], []],
-  ["an ack without one", ([a, b]) => [a.ack("own"), b.ack()].length, ["own", 2], []],
-  ["an array for one job", ([a]) => a.ack("own") ?? ["b"], ["own", ["b"]], []],
-  ["an array for both", each((_, n) => n), Array(2).fill([0, 1]), [SHARED]],
-  ["an array without data", each(() => {}), Array(2).fill([null, null]), []],
+  ["an ack without one", ([a, b]) => [a.ack("own"), b.ack()].length, ["own", null], []],
+  ["an array for one job", ([a]) => a.ack("own") ?? ["b"], ["own", null], []],
+  ["an array for both", each((_, n) => n), [null, null], []],
+  ["a promised object", async () => ({ ada: 1, bob: 2 }), [null, null], []],
   [
     "a result that is too large",
     each((job, n) => job.ack("x".repeat(n * 250_000))),
@@ -99,7 +97,7 @@ test.each([
       Promise.resolve(new Response())
         .then(a.ack.bind(a))
         .then(() => "sent"),
-    ["sent", "sent"],
+    [null, null],
     Array(2).fill(expect.stringContaining("job.ack is ignored")),
   ],
 ])("two drains of testJobs, with %s", async (_, handler, results, warnings) => {
@@ -115,22 +113,12 @@ test.each([
   expect(logged).toEqual(warnings);
 });
 
-test("without keepDone, only an array that parents get causes a warning", async () => {
-  const logged = [];
-  const texts = queue("texts").handleBatch(
-    each(({ body }) => body),
-    { batchSize: 2, wait: "2m", lease: "10m" },
-  );
-  const parents = queue("parents").workflow((run) => run.invoke("text", texts, run.body));
-  const log = (level, message) => level === "warn" && logged.push(message);
-  await using stack = new AsyncDisposableStack();
-  const jobs = stack.adopt(createJobs({ queues: [texts, parents], broker: "memory:", log }), (one) =>
-    one.close(),
-  );
-  await jobs.enqueueMany(texts, [{ body: 1 }, { body: 2 }]);
-  expect([(await jobs.drain()).acked, logged]).toEqual([2, []]);
-  await jobs.enqueueMany(parents, [{ body: 1 }, { body: 2 }]);
-  await jobs.start();
-  await until("it warns", () => logged.length > 0);
-  expect(logged).toEqual([SHARED]);
+test("a parent gets null, whatever the handler returns", async () => {
+  const texts = queue("texts").handleBatch(each(({ body }) => body));
+  const parents = queue("parents").workflow(async (run) => [await run.invoke("text", texts, run.body)]);
+  const jobs = createJobs({ queues: [texts, parents] });
+  await using app = testJobs(jobs);
+  const { id } = await jobs.enqueue(parents, 1);
+  await app.run();
+  expect(await jobs.result(parents, id)).toEqual([null]);
 });

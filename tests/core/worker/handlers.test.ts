@@ -38,7 +38,7 @@ describe("a handler that fails", () => {
         const cause = new Error("error sending request for url (http://a/?token=(hush)): refused");
         throw new TypeError("fetch failed", { cause });
       },
-      "TypeError: fetch failed (error sending request: refused)",
+      "TypeError: fetch failed (error sending request for url (http://a/…)): refused)",
     ],
     [
       "throws an error with another cause",

@@ -94,6 +94,7 @@ describe.each(["worker", "cron"])("in a %s", (host) => {
     const { page, prompt } = await app(host, calling, { tools });
     void page.say("slow quick broken");
     await page.shows("[slow input-available]|[quick output-available]|[broken output-error]");
+    expect(page.chat.lastMessage.parts.at(-1).errorText).toBe("The tool has failed");
     await page.chat.stop();
     expect(page.lines()[1]).toStartWith("< [slow output-error]");
     await page.say("hi");

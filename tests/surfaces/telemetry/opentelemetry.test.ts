@@ -47,7 +47,7 @@ test("one trace goes from the enqueue through a failed attempt to the jobs that 
       images.handle(
         async (job) => {
           await job.enqueue(mails, 1, { headers: traceHeaders() });
-          if (job.attempt === 1) throw new TypeError("no luck");
+          if (job.attempt === 1) throw new TypeError("no luck at https://a.test/SECRET");
         },
         { backoff: () => 10 },
       ),
@@ -78,7 +78,8 @@ test("one trace goes from the enqueue through a failed attempt to the jobs that 
     "eddy.job.attempt": 1,
     "error.type": "TypeError",
   });
-  expect(failed.events[0]?.attributes?.["exception.message"]).toBe("no luck");
+  expect(failed.events[0]?.attributes?.["exception.message"]).toBe("no luck at https://a.test/…");
+  expect(JSON.stringify([failed.events, failed.status])).not.toContain("SECRET");
 });
 
 test("baggage that is too long for a job stays behind", async () => {

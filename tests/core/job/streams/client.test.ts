@@ -142,7 +142,7 @@ test("throws the failure of its job, and refusals that a retry cannot help", asy
     stream.follow(() => {}).catch(({ code, message }) => `${code}: ${message}`);
   await say("a", "fail");
   const stream = open();
-  expect(await failure(stream)).toMatch(/^job-failed: .*Told to/);
+  expect(await failure(stream)).toBe("job-failed: The job has failed");
   expect([stream.text, await failure(stream)]).toEqual(["a", expect.stringMatching(/^job-failed/)]);
   expect(await failure(open({ token: "wrong" }))).toMatch(/^refused: .*401.*missing or wrong/);
   expect(await failure(open({ token: () => "wrong" }))).toMatch(/^refused: .*401/);

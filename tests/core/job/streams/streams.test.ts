@@ -74,7 +74,7 @@ describe("with default options", () => {
     expect(page.of("failed")).toMatchObject([{ code: "unknown-job" }]);
   });
 
-  test("a failure shows its message, and no body, step, note or stack", async () => {
+  test("a failure shows no message, body, step, note or stack", async () => {
     const page = await watch(async (job) => {
       job.note("private note");
       await job.step("private step", () => {
@@ -83,21 +83,40 @@ describe("with default options", () => {
       });
       throw new PermanentError("No credit\n    at private.ts:1");
     });
-    expect(page.of("failed")).toEqual([{ code: "job-failed", message: "PermanentError: No credit" }]);
-    expect(page.raw).not.toMatch(/private|\.ts/);
+    expect(page.of("failed")).toEqual([{ code: "job-failed", message: "The job has failed" }]);
+    expect(page.raw).not.toMatch(/private|credit|\.ts/);
     expect([page.text, page.status]).toEqual(["public", 204]);
   });
 
   test.each<[string, (job: Job) => unknown, string]>([
     ["no string", (job) => job.write(undefined as never), "expected a string"],
     ["too much text", (job) => job.write("x".repeat(250_000)), "takes 250000 characters"],
-    ["a result that is no JSON", () => 1n, "cannot be written as JSON"],
-  ])("%s is reported", async (_, act, message) => {
+  ])("%s is refused", async (_, act, message) => {
     const page = await watch((job) => {
       job.write("x");
-      return act(job);
+      return Promise.try(act, job).catch(String);
     });
-    expect(page.of("failed")).toMatchObject([{ message: expect.stringContaining(message) }]);
+    expect(page.of("done")).toEqual([expect.stringContaining(message)]);
+  });
+
+  test("a result that is no JSON is reported without its reason", async () => {
+    const page = await watch((job) => job.write("x") ?? 1n);
+    const message = "The job is done, but its result was not kept";
+    expect(page.of("failed")).toEqual([{ code: "result-lost", message }]);
+  });
+
+  test.each([
+    [4_000, "done"],
+    [6_000, "failed"],
+  ])("a job that comes %d ms after a token without a job is %s for its page", async (ms, end) => {
+    const world = new World();
+    await world.start((job) => job.write("x"));
+    const page = await Reader.open(world);
+    page.isBrokerDown = true;
+    await page.pass(ms);
+    await world.add(1);
+    page.isBrokerDown = false;
+    expect((await page.untilClosed()).events.at(-1)?.type).toBe(end);
   });
 
   test("a job may appear after the page, and its cancellation ends the stream", async () => {
@@ -301,7 +320,7 @@ describe("limits", () => {
       await sayer(world, job)(LONG);
       for (let n = 0; n < 40; n++) await job.fetch("http://127.0.0.1/");
     };
-    const drain = () => drained(world, define(handler, { maxAttempts: 1 }), { budget: { maxRequests: 50 } });
+    const drain = () => drained(world, define(handler, { maxAttempts: 2 }), { budget: { maxRequests: 50 } });
     expect([await drain(), await drain()]).toMatchObject([{ released: 1 }, { acked: 1 }]);
     expect((await (await Reader.open(world)).untilClosed()).text).toBe(LONG);
   });
