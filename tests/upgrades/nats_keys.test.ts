@@ -35,7 +35,9 @@ describe.each([...sized(["2.10"], ["2.9", "newest"])])("nats-server %s", (versio
         if (body % 5 === 4) await job.sleep("pause", 20);
         done.push(body);
       };
-      const jobs = today.queue<number>(name).handle(handle, { concurrency: 3, limits: LIMITS[limit] });
+      const jobs = today
+        .queue<number>(name)
+        .handle(handle, { concurrency: 3, limits: LIMITS[limit], keyOptional: true });
       const oldJobs = older
         .queue<number>(name)
         .handle((job) => seenByOld.add(job.body) && handle(job), { concurrency: 3 });
