@@ -142,7 +142,6 @@ export function contextOf(
     options,
     isBatch: handler.callback.kind === "batch",
     isWorkflow: handler.workflow !== undefined,
-    expectsKeys: false,
     // A function would go on inside the `around` of an earlier delivery.
     functionOwner:
       deps.around && !LASTING_AROUNDS.has(deps.around) ? undefined : budget ? deps.functionOwner : state,

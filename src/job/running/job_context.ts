@@ -22,8 +22,6 @@ export interface JobContext<Job = never> {
   readonly options: ResolvedOptions;
   readonly isBatch: boolean;
   readonly isWorkflow: boolean;
-  /** True if a job without a key is probably a mistake. */
-  readonly expectsKeys: boolean;
   /**
    * The worker or host with which the functions of waiting runs may stay. Undefined if each wake replays.
    * With `keepsAll`, they stay from their first wait.
