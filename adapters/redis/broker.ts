@@ -26,6 +26,7 @@ export abstract class BaseRedisBroker implements Broker {
     "unseenSignals",
     "urgentSignals",
     "replacesDone",
+    "keyedIds",
     "groups",
     "history",
     "sharing",

@@ -5,14 +5,14 @@
  */
 
 import { type NewGroup, type NewJob, PARENT_HEADER } from "../../src/broker.ts";
-import { fromSavedFollowUp, writeCounts } from "../kit/core.ts";
+import { fromSavedFollowUp, withoutTakenId, writeCounts } from "../kit/core.ts";
 import { MAX_STEP_JOBS, stepsFor } from "./connection/steps.ts";
 import { newRecord } from "./format/job_record.ts";
 
 /** Room for everything in a request but the jobs: the script, keys and ids. */
-export const OVERHEAD_BYTES = 90_000;
+export const OVERHEAD_BYTES = 94_000;
 /** The same for an exchange, which has a longer script and may carry a summary of the history. */
-export const EXCHANGE_OVERHEAD_BYTES = 167_000;
+export const EXCHANGE_OVERHEAD_BYTES = 172_000;
 /** A character takes at most six bytes in JSON, as in `\u0000`. */
 const MAX_BYTES_PER_CHARACTER = 6;
 
@@ -36,13 +36,20 @@ export function jobArgs(job: NewJob): [string, string] {
   return [`${wholeMs(job.delayMs)}${marks}${texts ? JSON.stringify(texts) : ""}`, newRecord(job)];
 }
 
+/** Returns the id that a job without a caller gets if another key holds its own, or "" if none can. */
+export function standInId(job: NewJob): string {
+  return job.dedupe && job.key !== undefined ? withoutTakenId(job).id : "";
+}
+
 /** Returns a group as `open_group` in `scripts/messages/groups.ts` takes it. */
 export function groupText(group: NewGroup): string {
   const { id, counts, moving, onDead, onCancelled, outer } = group;
   const { queue, job, dedupeWindowMs } = fromSavedFollowUp(group.whenDone);
   const [when, record] = jobArgs(job);
   const head = [onDead, onCancelled, queue, dedupeWindowMs, when, job.id, outer].join("|");
-  return [id, writeCounts(counts), moving, head, JSON.stringify(group), record].join("\n");
+  // Earlier releases would misread a further field of the head.
+  const json = JSON.stringify({ standIn: standInId(job) || undefined, ...group });
+  return [id, writeCounts(counts), moving, head, json, record].join("\n");
 }
 
 /** True if an exchange with these steps is too large. */

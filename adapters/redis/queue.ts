@@ -40,6 +40,7 @@ import { ALL_STATES, BrokerError, BrokerRefusedError, UNFINISHED } from "../kit/
 import { markExpired } from "../kit/expiry.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
+import { type Outcome, toEnqueued } from "../kit/outcomes.ts";
 import { changeGroup, listGroups } from "./admin/groups.ts";
 import { clearJobs, redriveJobs } from "./admin/manage.ts";
 import { movedArgs, readBatch } from "./admin/move.ts";
@@ -98,6 +99,8 @@ const CATCH_UP = ["0", "", "0", ...ONLY_SETTLES];
 /** An exchange that tries waiting verdicts and a step of the outbox, and fails if Redis refuses the step. */
 const SEND_OUTBOX = ["", "", "0", ...ONLY_SETTLES];
 const MAX_CATCH_UP_STEPS = 20;
+/** The meanings of the digits that the enqueue script returns. */
+const OUTCOMES: readonly Outcome[] = ["added", "duplicate", "otherKey"];
 
 /** The state of a job that was searched for, and the rest of the script's reply. */
 interface Searched {
@@ -217,7 +220,7 @@ export class RedisQueue implements BrokerQueue {
     if (checks.length > 0) this.#permissions.pass();
     if (persistence) this.#warnOfLoss(persistence);
     if (hasMessages(receivers)) await this.#deliver("enqueue", receivers);
-    return jobs.map((job, at) => ({ id: job.id, duplicate: digits[at] === "1" }));
+    return jobs.map((job, at) => toEnqueued(job.id, OUTCOMES[Number(digits[at])]));
   }
 
   async claim(request: ClaimRequest): Promise<ClaimReply> {
@@ -550,6 +553,7 @@ export class RedisQueue implements BrokerQueue {
     const nextDueMs = isCatchingUp ? 0 : Number(nextDue);
     if (claim) this.#heldUpClaims = records.length === 0 && nextDueMs === 0 ? this.#heldUpClaims + 1 : 0;
     const obstacles = replies.flatMap((reply) => (reply[10] ?? []) as [string, string, string?][]);
+    const duplicates = replies.flatMap((reply) => (reply[12] ?? []) as [string, string][]);
     const deliveries = claim ? deliveriesOf(claim.leaseId, records) : [];
     const ratedAt = replies.at(-1)?.[11];
     return {
@@ -559,6 +563,7 @@ export class RedisQueue implements BrokerQueue {
           key ? asideWarning(id, key) : deadWarning(id, JSON.parse(why)),
         ),
       }),
+      ...(duplicates.length > 0 && { duplicates: duplicates.map(([queue, id]) => ({ queue, id })) }),
       ...(settle.length > 0 && (letters as string[]).every((one) => one === "K") && { hasKept: true }),
       renewed: renew.map((id, at) => (renewals[at] === "h" ? heldLease(id, cancelled) : "lost")),
       claimed: claim && {
@@ -593,7 +598,11 @@ export class RedisQueue implements BrokerQueue {
       return first.verdict.kind === "save" ? { ...reply, settled: ["lost"] } : reply;
     }
     const half = settle.length >> 1;
-    const { settled, warnings = [] } = await this.#exchange(verb, {
+    const {
+      settled,
+      warnings = [],
+      duplicates = [],
+    } = await this.#exchange(verb, {
       settle: settle.slice(0, half),
       renew: [],
     });
@@ -602,6 +611,7 @@ export class RedisQueue implements BrokerQueue {
       ...rest,
       settled: [...settled, ...rest.settled],
       warnings: [...warnings, ...(rest.warnings ?? [])],
+      duplicates: [...duplicates, ...(rest.duplicates ?? [])],
       hasKept: false,
     };
   }

@@ -64,7 +64,9 @@ export async function stopAtEachWrite(
     if (error && (!dies || name === "move")) await send();
     const ran = [...early, ...(await runAll(world, name.startsWith("follow-ups")))];
     if (error && dies) await repair?.(world);
-    const stuck = (await world.command("KEYS", "*")).filter((key) => /:(id:|members:|waiting$)/.test(key));
+    const stuck = (await world.command("KEYS", "*")).filter((key) =>
+      /:(id:|holder:|members:|waiting$)/.test(key),
+    );
     return { writes, ran, stuck, isAnswered: !(error && dies), isNoted: world.hasRuns };
   }
 

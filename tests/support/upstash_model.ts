@@ -34,7 +34,7 @@ const RULES = String.raw`
 local rule, writes = cjson.decode(table.remove(ARGV)), {count = 0, commands = 0}
 local redis, string, table, unpack = (function(redis, string, table, unpack)
   local READS = ' TIME INFO EXISTS GET HGET HMGET HLEN HKEYS LLEN LINDEX LRANGE ZCARD ZCOUNT ZSCORE' ..
-    ' ZMSCORE ZRANGE ZRANGEBYSCORE ZRANGEBYLEX MGET HSCAN ZSCAN '
+    ' ZMSCORE ZRANGE ZRANGEBYSCORE ZRANGEBYLEX MGET HSCAN ZSCAN PTTL '
   local STORE_NOTHING = ' DEL UNLINK HDEL LPOP RPOP LREM LTRIM ZREM ZREMRANGEBYRANK ZREMRANGEBYSCORE PUBLISH '
   local function refusal(command, key)
     writes.commands = writes.commands + 1

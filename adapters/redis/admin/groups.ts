@@ -16,10 +16,15 @@ export async function listGroups(run: ScriptCaller, query: GroupQuery): Promise<
   const [min, max, limit] =
     "id" in query ? [`[${query.id}`, `[${query.id}`, 1] : [`(${query.after}`, "+", query.limit];
   const [, found, more] = await run(LIST_GROUPS, [min, max, String(limit), String(MAX_BYTES_PER_SCRIPT)]);
-  const groups = (found as GroupFields[]).map(readGroup);
+  const groups = (found as GroupFields[]).map(readGroup).map(withoutStandIn);
   const last = groups.at(-1);
   if (more !== 1 || last === undefined) return groups;
   return [...groups, ...(await listGroups(run, { after: last.id, limit: limit - groups.length }))];
+}
+
+/** Drops the field that `groupText` has added for the scripts. */
+function withoutStandIn({ standIn: _, ...group }: StoredGroup & { readonly standIn?: string }): StoredGroup {
+  return group;
 }
 
 export async function changeGroup(run: ScriptCaller, change: GroupChange): Promise<boolean> {

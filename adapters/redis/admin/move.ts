@@ -4,6 +4,7 @@
  * @module
  */
 import type { MovedBatch, MovedJob } from "../../../src/broker.ts";
+import { standInId } from "../enqueue_parts.ts";
 import { newRecord, readRecord } from "../format/job_record.ts";
 import { readPeeked } from "./peek.ts";
 
@@ -44,9 +45,10 @@ export function movedArgs(jobs: readonly MovedJob[]): string[] {
   const args = jobs.flatMap((job) => {
     const { enqueuedAt, attempts, dueAt = "", diedAt, error = "" } = job;
     const time = diedAt === undefined ? String(dueAt) : `${diedAt}|${JSON.stringify(error)}`;
-    const record = newRecord({ ...job, delayMs: 0 });
+    const fresh = { ...job, delayMs: 0 };
+    const record = newRecord(fresh);
     // A new record begins with the attempts, which are 0.
-    return [time, `${"0".repeat(12)}|${enqueuedAt}|${attempts}${record.slice(1)}`];
+    return [time, `${"0".repeat(12)}|${enqueuedAt}|${attempts}${record.slice(1)}`, standInId(fresh)];
   });
   return [String(marked), ...args];
 }

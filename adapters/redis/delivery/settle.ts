@@ -15,7 +15,7 @@ import {
 } from "../../../src/broker.ts";
 import { readMembership } from "../../kit/core.ts";
 import { seenBy } from "../../kit/messages.ts";
-import { groupText, jobArgs, wholeMs } from "../enqueue_parts.ts";
+import { groupText, jobArgs, standInId, wholeMs } from "../enqueue_parts.ts";
 import { textAndDelay } from "../format/queue_records.ts";
 import { waitTexts } from "../format/waits.ts";
 
@@ -101,10 +101,10 @@ function stepsOf(
     args[0] = String(Number(args[0]) + 1);
     const members = group.positions.map((at) => settlements[at] as Settlement);
     if (group.acksLease) {
-      const names = members.flatMap(({ delivery: { token, id, key } }) => [
-        ...(token.endsWith(HOLDS_ID) ? [id] : []),
-        ...(key === undefined ? [] : [`|${key}`]),
-      ]);
+      const names = members.flatMap(({ delivery: { token, id, key } }) => {
+        const name = `${token.endsWith(HOLDS_ID) ? id : ""}|${key ?? ""}`;
+        return name === "|" ? [] : [name];
+      });
       args.push(group.leaseId, String(members.length), String(names.length), ...names);
     } else {
       args.push(group.leaseId, "0", String(members.length));
@@ -286,22 +286,28 @@ function followUpsOf({ verdict, delivery }: Settlement): string[][] {
   const followUps = (verdict.enqueue ?? []).flatMap(followUpArgs);
   for (const write of verdict.writes ?? []) {
     const [text, delay] = textAndDelay(write);
-    followUps.push(["", delay, write.name, "record", text]);
+    followUps.push(["", delay, write.name, "record", text, ""]);
   }
   const membership = delivery.headers[MEMBER_HEADER];
   if (verdict.kind === "ack" && verdict.member !== undefined && membership !== undefined)
-    followUps.push([readMembership(membership).target, "", String(verdict.member), "member", membership]);
+    followUps.push([readMembership(membership).target, "", String(verdict.member), "member", membership, ""]);
   for (const message of verdict.messages ?? []) {
     const kind = message.kind === "cancel" && verdict.kind === "ack" ? "orphan" : message.kind;
     const value = message.kind === "answer" ? message.value : "";
-    followUps.push([message.queue, kind, `${delivery.id}|${message.id}`, "message", value]);
+    followUps.push([message.queue, kind, `${delivery.id}|${message.id}`, "message", value, ""]);
   }
   return followUps;
 }
 
 function followUpArgs({ queue, job, dedupeWindowMs, group }: FollowUp): string[][] {
-  const args = [queue, String(dedupeWindowMs), group ? `${group.size}|${group.id}` : "", ...jobArgs(job)];
-  return job.opens === undefined ? [args] : [[queue, "", "", "open", groupText(job.opens)], args];
+  const args = [
+    queue,
+    String(dedupeWindowMs),
+    group ? `${group.size}|${group.id}` : "",
+    ...jobArgs(job),
+    standInId(job),
+  ];
+  return job.opens === undefined ? [args] : [[queue, "", "", "open", groupText(job.opens), ""], args];
 }
 
 const RESULTS: Readonly<Record<string, SettleResult>> = { D: "done", K: "done", d: "done", u: "unseen" };

@@ -12,7 +12,7 @@ import type {
   RecordWrite,
 } from "../../../src/broker.ts";
 import { limitOf, recordSummaryOf } from "../../kit/records.ts";
-import { jobArgs } from "../enqueue_parts.ts";
+import { jobArgs, standInId } from "../enqueue_parts.ts";
 
 /** The size of a page of due records. One script then writes them all, each with a job. */
 const MAX_DUE = 250;
@@ -33,7 +33,8 @@ export function writeArgs(
   windowMs: number,
 ): string[] {
   const each = writes.flatMap((write) => [write.name, write.ifVersion ?? "", ...textAndDelay(write)]);
-  return ["write", String(windowMs), String(writes.length), ...each, ...jobs.flatMap(jobArgs)];
+  const added = jobs.flatMap((job) => [...jobArgs(job), standInId(job)]);
+  return ["write", String(windowMs), String(writes.length), ...each, ...added];
 }
 
 export function readPage(pairs: readonly unknown[], hasMore: boolean): RecordPage {

@@ -65,3 +65,12 @@ test("a job needs less than 1.1 commands, and less than 1.9 with keys", async ()
   expect(table["200 keys in order"].commandsPerJob).toBeLessThan(1.7 + 2 / BATCH);
   expect(table["one key"].commandsPerJob).toBeLessThan(1.8 + 1 / BATCH);
 });
+
+test("remembering the key of an id takes two commands", async () => {
+  const id = await cost({}, () => ({ dedupe: true }));
+  const key = await cost({}, (n) => ({ key: `k${n % 200}` }));
+  const both = await cost({}, (n) => ({ dedupe: true, key: `k${n % 200}` }));
+  console.table({ id, key, both });
+  // An id alone takes two commands at its job's end, and two for each batch.
+  expect(both.commandsPerJob - key.commandsPerJob).toBeLessThan(2 + 2 + 3 / BATCH);
+}, 60_000);

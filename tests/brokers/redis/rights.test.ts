@@ -46,7 +46,7 @@ async function failure(act: Promise<unknown>): Promise<BrokerError> {
   return error as BrokerError;
 }
 
-/** All commands that the scripts need. They can do without the first seven. The rest are no commands. */
+/** All commands that the scripts need. They can do without the first eight. The rest are no commands. */
 const COMMANDS = [
   ...new Set(
     Object.values(SCRIPTS)
@@ -63,6 +63,7 @@ const COMMANDS = [
       "MSET",
       "HSCAN",
       "ZSCAN",
+      "PTTL",
       "COUNT",
       "LEFT",
       "RIGHT",

@@ -45,7 +45,9 @@ export const FORGET = script(
 local id = arg()
 local keys = {PREFIX .. 'done:' .. id, PREFIX .. 'ended:' .. id}
 if call('EXISTS', keys[1]) == 0 then return {'ok', 0} end
-if (tonumber((try('GET', id_key(state, id)))) or 1) < 1 then keys[3] = id_key(state, id) end
+if (tonumber((try('GET', id_key(state, id)))) or 1) < 1 then
+  add_pair(keys, id_key(state, id), holder_key(state, id))
+end
 must({'UNLINK', unpack(keys)})
 -- Readers skip an entry that stays behind.
 write({'ZREM', DONE, id})

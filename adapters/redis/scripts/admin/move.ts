@@ -74,7 +74,7 @@ return {'ok', sweep.taken}
 /**
  * Arguments: generation; the id of the batch; the name of this step, or `''` for the last one; how many jobs
  * the earlier steps added; the dedupe window; the queue's field `marked` that the jobs need, or `0`; then the
- * jobs, as in the list. Reply: `ok`, and how many were added so far.
+ * jobs as in the list, each with the id of its stand-in. Reply: `ok`, and how many were added so far.
  */
 export const MOVE_IN = script(
   [ARRIVALS, ENDED, ADD, GROUPS],
@@ -90,11 +90,18 @@ prepare()
 mark(state, marked)
 local due, chosen = {}, {}
 for time in arg do
-  local record = arg()
-  local is_dead, id = contains(time, '|'), held_id(record)
+  local record, stand_in = arg(), arg()
+  local is_dead = contains(time, '|')
+  local id, job_key = held_id(record)
   -- A dead letter needs the window too, after a redrive.
   if id and state.window ~= window then set_field(state, 'window', window) end
-  local is_new = is_dead or not id or take_id(state, id, window)
+  local is_new = is_dead or not id or take_id(state, id, job_key, window)
+  local is_refused = not is_new and is_held_by_other(state, id, job_key)
+  if is_refused then
+    record = without_taken_id(record, stand_in)
+    id = stand_in
+    is_new = take_id(state, id, job_key, window)
+  end
   note_new(state, record, is_new)
   if is_new then
     added = added + 1
@@ -105,7 +112,7 @@ for time in arg do
     end
     if is_dead then
       add_dead(time, record)
-    elseif time ~= '' and tonumber(time) > now() then
+    elseif time ~= '' and not is_refused and tonumber(time) > now() then
       record = detach(renumber(state, {record})[1])
       zadd(DELAYED, {time, record})
       track(state, record)

@@ -38,7 +38,8 @@ import { SETTLE } from "./settle.ts";
  * renewed, the result of `record_summary` after a claim, and that of `write_history`. If follow-ups could not
  * reach their queues, a list follows with the id of each dead letter and the JSON of the reason. For a
  * verdict that was set aside, it has the job's id, `''` and the full key. After a claim under a rate, that
- * list is always there, and the time of the claim follows it.
+ * list is always there, and the time of the claim follows it. If follow-ups were plain duplicates, a list
+ * with the queue and the id of each comes last, and the time may be 0.
  */
 export const EXCHANGE = script(
   [
@@ -108,8 +109,9 @@ announce_messages()
 local reply = exchange_reply(records, next_due, renewed, stats, memory, write_history())
 local is_catching_up = state.outbox and not state.refusal or state.has_caught_up and next_due == 0
 if is_catching_up and #records == 0 then reply[6] = 'outbox' end
-reply[11] = change.obstacles or request.rated_at and {} or nil
-reply[12] = request.rated_at or nil
+reply[11] = change.obstacles or (request.rated_at or state.duplicates) and {} or nil
+reply[12] = request.rated_at or state.duplicates and 0 or nil
+reply[13] = state.duplicates
 return reply
 `,
   FAST_PATH,

@@ -5,7 +5,7 @@ import { lua } from "../base/lua.ts";
  * The part of the exchange script that settles leases. Each lease is one change.
  *
  * Arguments for a lease: its id, the number of its deliveries if all are acked (otherwise 0), and a count. If
- * all are acked, so many names follow: the ids that the jobs hold, and `|KEY` for each job with a key.
+ * all are acked, so many names follow: `ID|KEY` for each job that holds its id, has a key, or both.
  * Otherwise so many verdicts follow.
  *
  * A verdict is the delivery's slot, a letter, and a number or nothing. Its other arguments follow:
@@ -30,8 +30,8 @@ import { lua } from "../base/lua.ts";
  * - `>`, without an argument: the job of a retry keeps its key's turn.
  * - `!`, without an argument: the text is only saved if the follow-ups can be added.
  * - `~`, without an argument: the follow-ups are too many for one script. See `enqueue/outbox.ts`.
- * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,
- *   `SIZE|ID` of its group or `''`, and the two that `add` takes.
+ * - `*` and a number: so many follow-ups. Each has six arguments: its queue, the dedupe window there,
+ *   `SIZE|ID` of its group or `''`, the two that `add` takes, and the id of its stand-in or `''`.
  * - `+`: the JSON of the text to save with the job. After `&`, it is appended.
  * - `/`: `Settlement.otherwise`, which is a whole verdict. Its arguments come last.
  *
@@ -56,7 +56,9 @@ local function read_verdict()
   verdict.is_tied = contains(text, '!')
   verdict.is_large = contains(text, '~')
   for i = 1, tonumber(string.match(text, '%*(%d+)') or 0) do
-    verdict.follow_ups[i] = {queue = arg(), window = arg(), group = arg(), when = arg(), record = arg()}
+    verdict.follow_ups[i] = {
+      queue = arg(), window = arg(), group = arg(), when = arg(), record = arg(), stand_in = arg(),
+    }
   end
   if string.sub(text, -1) == '+' then verdict.saved = arg() end
   verdict.otherwise = contains(text, '/') and read_verdict()
@@ -170,7 +172,7 @@ local function carry_out(record, verdict, finished, follow_ups)
     note_member(record, 'dead')
     return bury(record, death.id, death.why, death.attempts, verdict.id_ms)
   end
-  end_id(held_id(record), verdict.id_ms)
+  end_id(verdict.id_ms, held_id(record))
   if verdict.keep or contains(record, '\r') then
     -- With NewJob.unique, the next job may be waiting already.
     local id = state.keys == '2' and marks(record)
@@ -247,12 +249,13 @@ end
 local function ack_all(id, size, names)
   for _, record in ipairs(state.watched and call('LRANGE', lease_key(id), 1, -1) or {}) do report(record, true) end
   for _, name in ipairs(names) do
-    if string.sub(name, 1, 1) == '|' then
+    local bar = contains(name, '|')
+    local key = bar < #name and string.sub(name, bar + 1) or nil
+    if key then
       state.ended = state.ended or {}
-      table.insert(state.ended, string.sub(name, 2))
-    else
-      end_id(name)
+      table.insert(state.ended, key)
     end
+    if bar > 1 then end_id(nil, string.sub(name, 1, bar - 1), key) end
   end
   state.freed = state.freed + size
   end_lease(id, '')

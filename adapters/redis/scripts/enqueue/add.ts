@@ -1,3 +1,4 @@
+import { TAKEN_HEADER } from "../../../kit/core.ts";
 import { MAX_STEP_JOBS } from "../../connection/steps.ts";
 import { exposing, lua } from "../base/lua.ts";
 import { SENDING } from "../messages/send.ts";
@@ -44,11 +45,14 @@ local function delete_waiting(q, record)
 end
 
 -- Deletes the waiting jobs with this id. True if the id is free. flush stores the batch's jobs so far.
-local function replace(q, id, flush)
+local function replace(q, id, key, flush)
   local records = q.taken[id] == false and {} or try('LRANGE', id_key(q, id), 0, -1)
   if records.err or q.taken[id] then return false end
   for _, record in ipairs(q.tracked and q.tracked[id] or {}) do records[#records + 1] = record end
   if #records == 0 then return true end
+  for _, record in ipairs(records) do
+    if has_other_key(record, key) and not (q.untracked and q.untracked[record]) then return false end
+  end
   if q.tracked and q.tracked[id] then flush() end
   for _, record in ipairs(records) do
     if not (q.untracked and q.untracked[record]) then
@@ -63,23 +67,25 @@ local function replace(q, id, flush)
   return true
 end
 
--- Like take_id, but a job that is done is no obstacle, and a dead letter always is.
-local function take_done_id(q, id, window, done_at)
+-- Like take_id, but a job that is done is no obstacle, and a dead letter always is. Also returns an
+-- obstacle that has ended, with its first line.
+local function take_done_id(q, id, key, window, done_at)
   local done = call('GET', q.prefix .. 'done:' .. id)
-  if done and leading_number(done) > done_at then return false end
-  local key = id_key(q, id)
+  if done and leading_number(done) > done_at then return false, done end
+  local name = id_key(q, id)
   for _, member in ipairs(call('ZRANGEBYLEX', q.prefix .. 'dead:ids', '[' .. id .. '|', '(' .. id .. '}')) do
-    if call('HGET', q.prefix .. 'dead', string.sub(member, #id + 2)) then return false end
+    local letter = call('HGET', q.prefix .. 'dead', string.sub(member, #id + 2))
+    if letter then return false, letter end
   end
-  if take_id(q, id, window) then return true end
-  if q.taken[id] or (tonumber((try('GET', key))) or 1) > 0 then return false end
-  q.taken[id] = true
-  if_stopped({'UNLINK', key})
+  if take_id(q, id, key, window) then return true end
+  if q.taken[id] or (tonumber((try('GET', name))) or 1) > 0 or is_held_by_other(q, id, key) then return false end
+  q.taken[id] = key or true
+  if_stopped({'UNLINK', name})
   on_stored(function()
-    must({'SET', key, '1', 'KEEPTTL'})
-    on_undo({'DECR', key})
+    must({'SET', name, '1', 'KEEPTTL'})
+    on_undo({'DECR', name})
   end)
-  on_commit({'PERSIST', key})
+  if key then store_keys(on_commit, q, id, '|' .. key) else on_commit({'PERSIST', name}) end
   return true
 end
 
@@ -151,8 +157,18 @@ local function guard_ids(list, stride)
   if ids > 0 and ids <= ${3 * MAX_STEP_JOBS} then change.is_logged = true end
 end
 
--- Returns a digit for each job, 1 for a duplicate. For may_jump see to_ready.
-local function add(q, jobs, window, may_jump)
+-- Returns the record of a job with a key, as withoutTakenId changes it.
+local function without_taken_id(record, new_id)
+  local _, from, to = parse(record)
+  local bar, last = string.find(record, '|', to + 2, true), headers_end(record, to)
+  local others = bar + 1 < last and string.sub(record, bar + 2, last - 2) .. ',' or ''
+  return string.sub(record, 1, from - 1) .. new_id .. '| ' .. string.sub(record, to + 3, bar) .. '{' .. others ..
+    '"${TAKEN_HEADER}":' .. cjson.encode(id_of(record)) .. '}' .. string.sub(record, last)
+end
+
+-- Returns a digit for each job: 0 if it was added, 1 for a duplicate, 2 if another key holds its id. For
+-- may_jump see to_ready. Jobs without a caller have stand_ins: for each, the id to take in that last case.
+local function add(q, jobs, window, may_jump, stand_ins)
   local brought, texts = cut_texts(jobs), {}
   if next(brought) then mark_runs(q) end
   local number, at = places(q, #jobs / 2), whole(now())
@@ -164,20 +180,34 @@ local function add(q, jobs, window, may_jump)
     lists = {{}, {}, {}}
     later = {}
   end
-  local function is_free(id, unique)
-    if unique == 'u' then return take_id(q, id, window) end
-    if contains(unique, 'r') then return take_done_id(q, id, window, tonumber(string.sub(unique, 2))) end
-    if unique == 'l' then return replace(q, id, flush) end
+  local function is_free(id, key, unique)
+    if unique == 'u' then return take_id(q, id, key, window) end
+    if contains(unique, 'r') then return take_done_id(q, id, key, window, tonumber(string.sub(unique, 2))) end
+    if unique == 'l' then return replace(q, id, key, flush) end
     return is_unheld(q, id)
+  end
+  local function digit_of(record, unique)
+    local id, _, key = id_of(record), marks(record)
+    local is_new, ended = is_free(id, key, unique)
+    if is_new then return '0' end
+    return (ended and has_other_key(select(2, split_letter(ended)), key) or is_held_by_other(q, id, key)) and '2' or '1'
   end
 
   local parsed = expect_jobs(q, jobs, place(0) .. '|' .. at .. '|')
   for i = 1, #jobs, 2 do
     local delay, unique, keyed = unpack(parsed[jobs[i]])
     local record = place(number) .. '|' .. at .. '|' .. jobs[i + 1]
-    local is_new = unique == '' or is_free(id_of(record), unique)
-    digits[#digits + 1] = is_new and '0' or '1'
-    if is_new then
+    local digit = unique == '' and '0' or digit_of(record, unique)
+    if digit == '2' and stand_ins then
+      -- A job that an earlier release has stored comes without that id.
+      local id = stand_ins[#digits + 1]
+      record = without_taken_id(record, id ~= '' and id or 'taken-' .. at .. '-' .. place(number))
+      delay = '0'
+      brought[i] = nil
+      if digit_of(record, 'u') == '0' then digit = '0' end
+    end
+    digits[#digits + 1] = digit
+    if digit == '0' then
       number = number + 1
       if unique ~= '' then chosen[#chosen + 1] = id_of(record) end
       if brought[i] then
@@ -200,4 +230,4 @@ local function add(q, jobs, window, may_jump)
 end
 `;
 
-export const ADD = SENDING + exposing(["mark", "guard_ids", "add"], ADDING);
+export const ADD = SENDING + exposing(["mark", "guard_ids", "without_taken_id", "add"], ADDING);

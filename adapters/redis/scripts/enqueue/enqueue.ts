@@ -40,7 +40,7 @@ return {'ok'}
  * number of stored parts, or the key that the previous step of this enqueue has set. Then the jobs, as `add`
  * takes them. A group to store is `open` and its text.
  *
- * Reply: `ok`, the generation, and a digit for each job (1 for a duplicate), or `''` if there is no
+ * Reply: `ok`, the generation, and the digit of `add` for each job, or `''` if there is no
  * duplicate. Then the section `persistence` of INFO after a check, and the queues with messages. If the check
  * failed: `unsafe`, the section `memory` of INFO, and the denied commands.
  */
@@ -90,7 +90,7 @@ if not answer then
   end
   local digits = add(state, jobs, window)
   if state.lines then open_up() end
-  answer = contains(digits, '1') and digits or ''
+  answer = string.find(digits, '[12]') and digits or ''
   set_for(whole(math.max(tonumber(window), ${REMEMBER_REQUEST_MS})), request_key, answer)
   state.news = contains(digits, '0') ~= nil
   conclude()

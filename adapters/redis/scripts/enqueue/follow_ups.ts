@@ -72,15 +72,23 @@ local function add_follow_ups(follow_ups, lease)
     elseif q and (follow_up.group == '' or completes(groups, q, follow_up.group)) then
       local name = q.prefix .. follow_up.window
       if not by_name[name] then
-        by_name[name] = {q = q, window = follow_up.window, jobs = {}}
+        by_name[name] = {q = q, window = follow_up.window, jobs = {}, stand_ins = {}}
         batches[#batches + 1] = by_name[name]
       end
       add_pair(by_name[name].jobs, follow_up.when, follow_up.record)
+      table.insert(by_name[name].stand_ins, follow_up.stand_in or '')
     end
   end
   for _, batch in ipairs(batches) do
-    local digits = add_to(batch.q, batch.jobs, batch.window, lease)
-    for i = 1, #digits do note_new(batch.q, batch.jobs[2 * i], string.sub(digits, i, i) == '0') end
+    local digits = add_to(batch.q, batch.jobs, batch.window, lease, batch.stand_ins)
+    for i = 1, #digits do
+      local digit, record = string.sub(digits, i, i), batch.jobs[2 * i]
+      note_new(batch.q, record, digit == '0')
+      if digit == '1' then
+        state.duplicates = state.duplicates or {}
+        table.insert(state.duplicates, {name_of(batch.q), id_of('0|0|' .. record)})
+      end
+    end
   end
   change.post_messages()
   if writes.names[1] then write_batch(read_batch(writes.names), writes, on_commit) end

@@ -36,9 +36,9 @@ local function reach(name)
 end
 
 -- Does what add does, and wakes the queue's workers. The name makes the generation of a new queue unique.
-local function add_to(q, jobs, window, name)
+local function add_to(q, jobs, window, name, stand_ins)
   create(q, whole(now()) .. ':' .. name)
-  local digits = add(q, jobs, window, true)
+  local digits = add(q, jobs, window, true, stand_ins)
   if q == state then
     state.news = true
   else

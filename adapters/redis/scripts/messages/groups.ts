@@ -119,20 +119,30 @@ local function note_new(q, record, is_added)
   elseif not q.grouped and membership_of(record) then mark_grouped(q) end
 end
 
+-- True if the group's pending job has another key than the finished job with its id.
+local function meets_other_key(group, target, id)
+  local done = target.kept and contains(group.when, '=') and call('GET', target.prefix .. 'done:' .. id)
+  if not done then return false end
+  local _, key = marks('0|0|' .. call('HGET', group.key, 'record'))
+  return has_other_key(select(2, split_letter(done)), key)
+end
+
 local function cancel_group(group)
   forget_group(group)
   local target = string.find(group.when, '[uwl]') and reach(group.target)
-  if target then forget_done(target, {string.match(group.entry, '^[^|]+')}) end
+  local id = string.match(group.entry, '^[^|]+')
+  if target and not meets_other_key(group, target, id) then forget_done(target, {id}) end
   note_event(group.outer, 'cancelled')
 end
 
 local function complete_group(group)
   local target = group.moving == '' and reach(group.target)
   if not target then return end
-  local record = call('HGET', group.key, 'record')
+  local record, json = unpack(call('HMGET', group.key, 'record', 'json'))
+  local stand_in = string.match(json, '^{"standIn":"([^"]+)') or ''
   local at = header_at(record, '${AFTER_HEADER}')
   record = string.sub(record, 1, at - 1) .. join(group.counts, ',') .. string.sub(record, at)
-  note_new(target, record, add_to(target, {group.when, record}, group.window, group.id) == '0')
+  note_new(target, record, add_to(target, {group.when, record}, group.window, group.id, {stand_in}) == '0')
   if not membership_of(record) then note_event(group.outer, 'done') end
   forget_group(group)
 end

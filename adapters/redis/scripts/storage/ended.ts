@@ -18,7 +18,7 @@ end
 local function bury(record, id, why, had, least_ms)
   local number, at, attempts, suspect, level, rest = read(record, id)
   add_dead(whole(now()) .. '|' .. why, record_of(number, at, had or attempts + 1, suspect, level, rest))
-  end_id(held_id(record), least_ms)
+  end_id(least_ms, held_id(record))
 end
 
 -- Returns the record with which a dead letter runs again, and takes its id.

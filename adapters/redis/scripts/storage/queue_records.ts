@@ -24,7 +24,8 @@ import { RECORD_WRITES } from "./record_writes.ts";
  * - `named` and the names; `range`, the limit and its two ends; `due` and the limit. Reply: `ok`, pairs of a
  *   name and its text, and 1 if there are more.
  * - `write`; the dedupe window; the number of writes; for each its name, expected version, text and delay,
- *   with `''` for none; the jobs, as `add` takes them. Reply: `ok`, and 1 if it was written.
+ *   with `''` for none; the jobs as `add` takes them, each with the id of its stand-in.
+ *   Reply: `ok`, and 1 if it was written.
  */
 export const QUEUE_RECORDS = script(
   [ADD, OTHER_QUEUES, RECORD_WRITES],
@@ -102,10 +103,14 @@ for name, version in pairs(expected) do
 end
 
 -- The jobs come first. Undoing them takes only deletes, which a full database allows.
-local jobs = other_args()
+local jobs, stand_ins = {}, {}
+for when in arg do
+  add_pair(jobs, when, arg())
+  stand_ins[#jobs / 2] = arg()
+end
 change.brings_jobs = #jobs > 0
 prepare()
-if #jobs > 0 then add(state, jobs, window) end
+if #jobs > 0 then add(state, jobs, window, false, stand_ins) end
 write_batch(old, new, must)
 if state.lines then open_up() end
 state.news = true
