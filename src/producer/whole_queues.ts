@@ -11,8 +11,7 @@ import { describeThrown, InvalidOptionError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { ID } from "../job/enqueue/new_jobs.ts";
 import type { BulkResult } from "../job/list/types.ts";
-import { FOR_MS } from "../job/paused_keys/changes.ts";
-import { inMilliseconds } from "../util/duration.ts";
+import { pauseMsOf } from "../job/paused_keys/changes.ts";
 import { invalid, options, validate, validateValue, whole } from "../util/validate.ts";
 import { PAGE_CURSOR, pageOfJobs } from "./job_pages.ts";
 import {
@@ -57,7 +56,6 @@ const PEEK = options({
 const CLEAR = options({ state: v.optional(v.unknown()) });
 const REDRIVE = options({ ids: v.optional(v.array(ID, "a list of ids")), limit: v.optional(whole(1)) });
 const RETRY = options({ key: v.optional(ID) });
-const PAUSE = options({ forMs: FOR_MS });
 
 export async function peekPage<Body>(
   target: ControlTarget,
@@ -105,12 +103,7 @@ export function endBackoffs(target: ControlTarget, given: RetryNowOptions): Prom
 }
 
 export function pauseFor(target: ControlTarget, given: object): Promise<void> {
-  const purpose = `to pause queue ${target.queue.name}`;
-  return pauseQueue(
-    target,
-    validate(PAUSE, inMilliseconds(given, { for: "forMs" }, purpose), purpose).forMs,
-    "for",
-  );
+  return pauseQueue(target, pauseMsOf(given, `to pause queue ${target.queue.name}`), "for");
 }
 
 /** A variable that is unset by mistake would select the jobs of all customers. */

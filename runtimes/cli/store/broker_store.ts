@@ -188,7 +188,7 @@ export function managedQueue(
     clear: (states) => clearQueue(target, states),
     pause: (forMs) => pauseQueue(target, forMs, "--for"),
     resume: () => able("resume", queue.resume)(),
-    pauseKey: (key, forMs) => pauseKey({ broker, queue, platform }, key, { forMs }),
+    pauseKey: (key, forMs) => pauseKey({ broker, queue, platform }, key, forMs ? { forMs } : {}),
     resumeKey: (key) => resumeKey({ broker, queue, platform }, key),
     pausedKeys: () => pausedKeys({ broker, queue, platform }),
     limitKey: (key, limit) => limitKey(target, key, limit),

@@ -6,6 +6,7 @@
 
 import type { QueueRef } from "../../define/enqueue_options.ts";
 import type { BulkAction, BulkPage, BulkResult } from "../../job/list/types.ts";
+import { assertPauseTime } from "../../job/paused_keys/pause_time.ts";
 import type { ClearOptions, QueueCounts, RedriveOptions } from "../../producer/queue_control.ts";
 import type { Redriven } from "../../producer/redrive.ts";
 import type { BulkOptions, RunQuery } from "../../producer/run_queries.ts";
@@ -77,7 +78,10 @@ export function queueClient(ask: Ask, pathOf: (queue: AnyQueue) => string): Queu
     redrive: async (queue, options = {}) => ask(`${pathOf(queue)}/redrive`, "redriven", exact(options)),
     clear: (queue, { state, ...rest }) =>
       field(queue, "clear", "cleared", { ...rest, states: [state].flat().map(stateOf) }),
-    pauseQueue: async (queue, options = {}) => void (await field(queue, "pause", "paused", options)),
+    async pauseQueue(queue, options = {}) {
+      assertPauseTime(options, "to pause a queue");
+      await field(queue, "pause", "paused", options);
+    },
     resumeQueue: async (queue) => void (await field(queue, "resume", "paused", {})),
     schedules: {
       set: async ({ queue, name, job, ...rest }) =>

@@ -193,7 +193,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     const { queue } = target;
     const { forMs, key } = await jsonOptionsOf(c.req.raw, withDurations(PAUSE_OPTIONS, { for: "forMs" }));
     if (key !== undefined) {
-      await pauseKey({ broker: registry.broker, queue, platform }, key, { forMs });
+      await pauseKey({ broker: registry.broker, queue, platform }, key, forMs ? { forMs } : {});
       return c.json({ queue: queue.name, paused: true, forMs, key });
     }
     await pauseQueue(target, forMs, "for");

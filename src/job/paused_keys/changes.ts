@@ -11,6 +11,7 @@ import { shownId, storedId } from "../../names.ts";
 import { inMilliseconds } from "../../util/duration.ts";
 import { options, validate, validateValue, whole } from "../../util/validate.ts";
 import { ID } from "../enqueue/new_jobs.ts";
+import { assertPauseTime } from "./pause_time.ts";
 import { ENDLESS, type PauseStore, type Pauses, readPauses, writePauses } from "./store.ts";
 
 export interface PausedKey {
@@ -47,14 +48,19 @@ const MAX_KEYS = 1_000;
 export const FOR_MS = v.optional(whole(1, undefined, "whole milliseconds"));
 const PAUSE = options({ forMs: FOR_MS });
 
+/** Returns how long the pause of a key or a queue lasts, in milliseconds. Undefined if it has no end. */
+export function pauseMsOf(given: PauseKeyOptions, purpose: string): number | undefined {
+  assertPauseTime(given, purpose);
+  return validate(PAUSE, inMilliseconds(given, { for: "forMs" }, purpose), purpose).forMs;
+}
+
 /** Pauses a key. A pause that ends later stays. */
 export async function pauseKey(
   target: KeyTarget,
   key: string,
   given: PauseKeyOptions = {},
 ): Promise<KnownPauses> {
-  const purpose = `to pause a key of queue ${target.queue.name}`;
-  const { forMs = Infinity } = validate(PAUSE, inMilliseconds(given, { for: "forMs" }, purpose), purpose);
+  const forMs = pauseMsOf(given, `to pause a key of queue ${target.queue.name}`) ?? Infinity;
   const end = Math.min(ENDLESS, Math.ceil(target.platform.wallNow() + forMs));
   let fits = false;
   const known = await change(target, key, (ends, stored) => {

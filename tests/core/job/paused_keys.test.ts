@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { testWorker } from "../../../runtimes/testing.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import type { HandlerOptions } from "../../../src/define/options.ts";
+import { createClient } from "../../../src/http/clients/client.ts";
 import {
   BrokerError,
   defineWorker,
@@ -382,4 +383,25 @@ test("what cannot work is refused", async () => {
   const { broker, platform } = new World({ lacks: ["keys"] });
   const pausing = platform.run(new Producer({ broker, platform }).pauseKey(calls, "a"));
   await expect(pausing).rejects.toThrow(NotSupportedError);
+});
+
+test.each(["for", "forMs"])("every pause refuses %s: undefined, which would never end", async (name) => {
+  const unset = { [name]: undefined };
+  const s = new Setup();
+  await expect(s.producer.pauseKey(calls, "a", unset)).rejects.toThrow(`Invalid ${name} to pause a key`);
+  await expect(s.producer.pauseQueue(calls, unset)).rejects.toThrow(`Invalid ${name} to pause queue`);
+  const client = createClient({ url: "http://127.0.0.1", fetch: () => Promise.reject(new Error("sent")) });
+  await expect(client.pauseQueue(calls, unset)).rejects.toThrow("it is undefined");
+
+  const once = { maxAttempts: 1 };
+  for (const handler of [
+    calls.handle((job) => job.pauseKey(unset), once),
+    calls.handle((job) => job.pauseQueue(unset as never), once),
+    calls.workflow((run) => run.step("call", ({ pauseKey }) => pauseKey(unset), once)),
+  ]) {
+    const jobs = testWorker(defineWorker({ queues: [handler], log() {} }));
+    await jobs.enqueue(calls, 1, { key: "a" });
+    expect((await jobs.run())[0]?.error?.message).toContain("is undefined");
+    expect(await jobs.pausedKeys(calls)).toEqual([]);
+  }
 });
