@@ -5,8 +5,8 @@
  */
 import { type BrokerQueue, type MovedJob, offers, type RecordQueue } from "../broker.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
-import { isBlocker, wake } from "../job/paused_keys/blockers.ts";
-import { type Blocker, PAUSES, type PauseStore, readPauses, writePauses } from "../job/paused_keys/store.ts";
+import { blockersOf, isBlocker, wake } from "../job/paused_keys/blockers.ts";
+import { type PauseStore, readPauses, writePauses } from "../job/paused_keys/store.ts";
 import type { Platform } from "../platform.ts";
 
 type Ends = ReadonlyMap<string, number>;
@@ -24,7 +24,7 @@ export async function copyPauses({ source, target }: MovingQueue, platform: Plat
 /** Call once the queue is paused. Delayed jobs move last, so the others of their keys would overtake them. */
 export async function wakeBlockers(source: BrokerQueue, platform: Platform): Promise<void> {
   if (!offers(source, "records")) return;
-  for (const blocker of await blockersOf(source, platform))
+  for (const blocker of await blockersOf(storeOf(source, platform)))
     await wake(storeOf(source, platform), blocker, platform.wallNow());
 }
 
@@ -43,23 +43,12 @@ export async function unblocked(
   jobs: readonly MovedJob[],
 ): Promise<readonly MovedJob[]> {
   if (!offers(source, "records") || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
-  const blockers = await blockersOf(source, platform);
+  const blockers = await blockersOf(storeOf(source, platform));
   const now = platform.wallNow();
   return jobs.map((job) => {
     const { dueAt: _, ...ready } = job;
     return blockers.some((blocker) => isBlocker(job, blocker, now)) ? ready : job;
   });
-}
-
-async function blockersOf(source: RecordQueue, platform: Platform): Promise<Blocker[]> {
-  // A blocker goes from its report into the record of the pauses, so the reports are read first.
-  const reported: Blocker[] = [];
-  for (let after: string | undefined = PAUSES; after !== undefined; ) {
-    const page = await source.readRecords({ kind: "range", after, before: `${PAUSES}~` });
-    reported.push(...page.records.map(({ value }) => JSON.parse(value)));
-    after = page.hasMore ? page.records.at(-1)?.name : undefined;
-  }
-  return [...reported, ...(await readPauses(storeOf(source, platform))).blockers];
 }
 
 async function change(

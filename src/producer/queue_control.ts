@@ -11,6 +11,7 @@ import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { rescueSchedules } from "../schedules/adopt.ts";
 import { queuesOfChildren, unlistChildren } from "../workflow/list/cleared_children.ts";
 import { afterClear } from "../workflow/sweep.ts";
+import { clearAroundPauses } from "./clear_paused.ts";
 
 export interface QueueCounts {
   readonly ready: number;
@@ -78,10 +79,10 @@ export async function clearQueue(
   given: readonly (ClearedState | "failed")[],
 ): Promise<number> {
   const states = [...new Set(given.map((state) => JOB_STATES[state] as ClearedState))];
-  const queue = able(target, "clear");
+  able(target, "clear");
   await rescueSchedules(target.queue, target.platform, states);
   const others = await queuesOfChildren(target, states);
-  const cleared = await queue.clear(states);
+  const cleared = await clearAroundPauses(target, states);
   if (cleared > 0) await afterClear(target, states);
   await unlistChildren(target, others);
   return cleared;

@@ -60,3 +60,15 @@ export function isBlocker(
     SLACK_MS[stampOf(job, job.attempts) === stamp ? "sameStamp" : "otherStamp"] + (until - now) / 100;
   return job.id === id && job.key === key && Math.abs((job.dueAt ?? 0) - until) <= slackMs;
 }
+
+/** Returns the blockers, also those that are only reported so far. Some may be gone. */
+export async function blockersOf(store: PauseStore): Promise<Blocker[]> {
+  // A blocker goes from its report into the record of the pauses, so the reports are read first.
+  const reported: Blocker[] = [];
+  for (let after: string | undefined = PAUSES; after !== undefined; ) {
+    const page = await store.queue.readRecords({ kind: "range", after, before: `${PAUSES}~` });
+    reported.push(...page.records.map(({ value }) => JSON.parse(value)));
+    after = page.hasMore ? page.records.at(-1)?.name : undefined;
+  }
+  return [...reported, ...(await readPauses(store)).blockers];
+}

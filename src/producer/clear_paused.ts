@@ -1,0 +1,110 @@
+/**
+ * Clears a queue whose keys may be paused.
+ *
+ * The broker stores the first ready jobs of a paused key as delayed: see `Blocker`. A clear counts these
+ * blockers as ready. So it takes the delayed jobs one by one, which costs two calls for each.
+ *
+ * @module
+ */
+import { type BrokerQueue, type ClearedState, offers, type PeekedJob } from "../broker.ts";
+import { NotSupportedError } from "../errors.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { blockersOf, isBlocker } from "../job/paused_keys/blockers.ts";
+import { type PauseStore, readPauses } from "../job/paused_keys/store.ts";
+import { UNFINISHED } from "../port/states.ts";
+import { allEnded } from "../util/async.ts";
+import { counted } from "../util/counted.ts";
+
+/** The most jobs of one listing. */
+const MAX_LISTED = 10_000;
+/** The most ids whose calls are in flight together. */
+const MAX_AT_ONCE = 50;
+
+type Queue = Required<BrokerQueue>;
+
+interface Deleted {
+  readonly deleted: number;
+  /** How many stay, because a cancel would take another job with their id. */
+  readonly hidden: number;
+}
+
+/** Returns the number of deleted jobs. The queue must offer `clear`. */
+export async function clearAroundPauses(
+  { queue: given, platform }: ControlTarget,
+  states: readonly ClearedState[],
+): Promise<number> {
+  const queue = given as Queue;
+  const store: PauseStore = { queue, platform, send: (_, call) => call() };
+  const takesReady = states.includes("ready");
+  if (takesReady === states.includes("delayed") || !offers(given, "records") || !(await mayBlock(store)))
+    return queue.clear(states);
+
+  // Ready jobs go first. Otherwise the next job of a key would become its blocker.
+  const others = states.filter((state) => state !== "delayed");
+  const cleared = others.length > 0 ? await queue.clear(others) : 0;
+  const { deleted, hidden } = await (takesReady ? deleteBlockers : deleteAllButBlockers)(queue, store);
+  if (hidden === 0) return cleared + deleted;
+  throw new NotSupportedError(
+    `Deleted ${counted(cleared + deleted, "job")} of queue ${queue.name}, and left ${hidden}. While a key is ` +
+      "paused, a clear cannot take a job that shares its id with an unfinished one. Repeat it when that has ended",
+  );
+}
+
+/** True if the queue has blockers, or a worker may make one at any moment. */
+async function mayBlock(store: PauseStore): Promise<boolean> {
+  return (await readPauses(store)).ends.size > 0 || (await blockersOf(store)).length > 0;
+}
+
+async function deleteBlockers(queue: Queue, store: PauseStore): Promise<Deleted> {
+  const found: PeekedJob[] = [];
+  for (const [id, blockers] of Map.groupBy(await blockersOf(store), ({ id }) => id)) {
+    const job = await queue.find(id, ["delayed"]);
+    if (job && blockers.some((one) => isBlocker(job, one, store.platform.wallNow()))) found.push(job);
+  }
+  return deleteDelayed(queue, found);
+}
+
+async function deleteAllButBlockers(queue: Queue, store: PauseStore): Promise<Deleted> {
+  for (let [deleted, limit] = [0, MAX_LISTED]; ; ) {
+    const listed = await queue.peek("delayed", limit, { withBodies: false });
+    // A job becomes a blocker together with its report, so this knows all that were listed.
+    const blockers = Map.groupBy(await blockersOf(store), ({ id }) => id);
+    const now = store.platform.wallNow();
+    const others = listed.filter((job) => !blockers.get(job.id)?.some((one) => isBlocker(job, one, now)));
+    const last = await deleteDelayed(queue, others);
+    deleted += last.deleted;
+    if (listed.length < limit) return { deleted, hidden: last.hidden };
+    // The next listing begins with the jobs that stay.
+    limit = MAX_LISTED + listed.length - others.length + last.hidden;
+  }
+}
+
+/** A broker cancels a job by its id alone. So this first checks that it gets a listed one. */
+async function deleteDelayed(queue: Queue, jobs: readonly PeekedJob[]): Promise<Deleted> {
+  let [deleted, hidden] = [0, 0];
+  const deleteAll = async ([id, left]: [string, PeekedJob[]]): Promise<void> => {
+    while (left.length > 0) {
+      const first = await queue.find(id, UNFINISHED);
+      const at = left.findIndex((job) => isSame(job, first));
+      if (at < 0) break;
+      left.splice(at, 1);
+      if ((await queue.cancel(id)) !== undefined) deleted += 1;
+    }
+    // A job that has come due meanwhile is not hidden.
+    if (left.length > 0 && (await queue.find(id, ["delayed"]))) hidden += left.length;
+  };
+  const byId = [
+    ...Map.groupBy(
+      jobs.filter((job) => !job.cannotCancel),
+      ({ id }) => id,
+    ),
+  ];
+  for (let at = 0; at < byId.length; at += MAX_AT_ONCE)
+    await allEnded(byId.slice(at, at + MAX_AT_ONCE).map(deleteAll));
+  if (jobs.some((job) => job.cannotCancel)) deleted += await queue.clear(["delayed"], "cannotCancel");
+  return { deleted, hidden };
+}
+
+function isSame(job: PeekedJob, other: PeekedJob | undefined): boolean {
+  return job.dueAt === other?.dueAt && job.enqueuedAt === other?.enqueuedAt && job.key === other.key;
+}

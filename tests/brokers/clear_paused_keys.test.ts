@@ -1,0 +1,83 @@
+// needs: redis, postgres, nats
+/** A clear counts the first jobs of a paused key as ready, although brokers store them as delayed. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { eventually } from "../support/eventually.ts";
+import { STORES } from "../support/workflow_stores.ts";
+
+const READY = Array.from({ length: 10 }, (_, n) => `ready ${n}`);
+
+// The memory broker of `STORES` has no wall clock, by which a pause ends.
+describe.each(Object.keys(STORES).filter((name) => name !== "memory"))("%s", (name) => {
+  let store = null;
+  let apps = 0;
+  beforeAll(async () => {
+    store = await STORES[name]();
+  });
+  afterAll(() => store.stop());
+
+  /** The paused key has ten ready jobs. Four other jobs are delayed, and one of those has that key. */
+  async function pausedApp() {
+    const ran = [];
+    const work = queue(`q${apps++}`).handle((job) => void ran.push(job.body));
+    const jobs = createJobs({ queues: [work], broker: () => store.connect(), log() {} });
+    const drainUntil = (isMet) =>
+      eventually(() => jobs.drain({ budget: { maxWaitMs: 0 } }).then(() => jobs.counts(work)), isMet);
+    await jobs.pauseKey(work, "ada");
+    await jobs.enqueueMany(
+      work,
+      READY.map((body, n) => ({ body, key: "ada", ...(n % 2 === 1 && { id: `r${n}` }) })),
+    );
+    for (const options of [{}, { id: "named" }, { key: "bob" }, { key: "ada" }])
+      await jobs.enqueue(work, "later", { ...options, delay: "1 day" });
+    await drainUntil(({ delayed, running }) => delayed > 4 && running === 0);
+    return { jobs, work, ran, drainUntil, [Symbol.asyncDispose]: () => jobs.close() };
+  }
+
+  test.each(["before", "after"])(
+    "clearing delayed jobs %s the resume spares the ready ones",
+    async (when) => {
+      await using app = await pausedApp();
+      const { jobs, work, ran } = app;
+      if (when === "after") await jobs.resumeKey(work, "ada");
+      expect(await jobs.clear(work, { state: "delayed" })).toBe(4);
+      await jobs.resumeKey(work, "ada");
+      await app.drainUntil(({ ready, delayed, running }) => ready + delayed + running === 0);
+      expect(ran.sort()).toEqual(READY);
+    },
+  );
+
+  test("clearing ready jobs takes all of the paused key, and no delayed one", async () => {
+    await using app = await pausedApp();
+    const { jobs, work } = app;
+    expect(await jobs.clear(work, { state: "ready" })).toBe(10);
+    expect(await jobs.counts(work)).toEqual({ ready: 0, delayed: 4, running: 0, failed: 0 });
+  });
+});
+
+test("a clear says so if it leaves a job whose id a running job has too", async () => {
+  const store = await STORES.sqlite();
+  const { promise: isReleased, resolve: release } = Promise.withResolvers();
+  const work = queue("debounced").handle(() => isReleased);
+  const jobs = createJobs({ queues: [work], broker: () => store.connect(), log() {} });
+  const options = { id: "draft", unique: "latest" };
+  try {
+    await jobs.pauseKey(work, "ada");
+    await jobs.enqueue(work, 1, options);
+    await jobs.start();
+    await eventually(
+      () => jobs.counts(work),
+      ({ running }) => running === 1,
+    );
+    await jobs.enqueue(work, 2, { ...options, delay: "1 day" });
+    await jobs.enqueue(work, 3, { delay: "1 day" });
+    await expect(jobs.clear(work, { state: "delayed" })).rejects.toThrow(
+      "Deleted 1 job of queue debounced, and left 1",
+    );
+    expect(await jobs.counts(work)).toEqual({ ready: 0, delayed: 1, running: 1, failed: 0 });
+  } finally {
+    release();
+    await jobs.close();
+    await store.stop();
+  }
+});
