@@ -6,6 +6,7 @@
 import { assertBrokerCan } from "../../../src/define/options.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { describeThrown, NotSupportedError } from "../../../src/errors.ts";
+import { retriesWithin } from "../../../src/job/running/sparse_retries.ts";
 import type { LogSink } from "../../../src/log.ts";
 import { invalid, validateValue, whole } from "../../../src/util/validate.ts";
 import { hostedDrain } from "../../../src/worker/drain/drain.ts";
@@ -87,11 +88,11 @@ export function createQueueHandler<Env>(
       const why = `the worker has no such queue. Add it, or say which one is meant: queueNames: { "${batch.queue}": "…" }`;
       throw invalid("queue", name, "from Cloudflare Queues", why);
     }
-    const maxAttempts = Math.min(queue.options.maxAttempts, maxRetries + 1);
+    const retries = retriesWithin(queue.options, maxRetries + 1);
     const place = typeof deadLetters === "function" ? deadLetters(env, name) : deadLetters;
     const areKept = Object.values(kept).some((one) => one === place);
     const jobs = new PushedJobs(batch, { queue, maxRetries, deadLetters: place, areKept, retention, log });
-    const worker = { ...definition, queues: [{ ...queue, options: { ...queue.options, maxAttempts } }] };
+    const worker = { ...definition, queues: [{ ...queue, options: { ...queue.options, ...retries } }] };
     const platform = workersPlatform({ ctx, plan, trigger: "queue", limits });
     // Cloudflare delivers retries in later batches, and has chosen the size of this one.
     const budget = { maxWaitMs: 0, maxJobs: Number.MAX_SAFE_INTEGER };
