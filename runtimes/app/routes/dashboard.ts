@@ -52,7 +52,7 @@ export function dashboardRoute<Own extends Host>(
   const { authorize } = given;
   const notFound = () =>
     refusal(404, "not-found", `There is nothing at this path. The basePath is ${basePath}`);
-  /** The API with its tokens, by whether the app's token is too short. On Workers, that depends on the request. */
+  /** The APIs by whether the app's token is too short. On Workers, that depends on the request. */
   const apis = new Map<boolean, { readonly tokens: Tokens; readonly api: RouteHandler }>();
   const apiFor = (isShort: boolean) => {
     // With `authorize`, this route adds the token. It also signs streams, so a lasting one is preferred.

@@ -101,6 +101,16 @@ describe.each(Object.entries(DENOS))("Deno %s", (_, deno) => {
     },
   );
 
+  test("the default file is decided without the variables that Deno hides", async () => {
+    const line = `${ENV},UPSTASH_* --allow-read=. --allow-write=. app.ts`;
+    expect((await run(line, { EDDY_BROKER_TOKEN: "hush" })).err).toContain("only for development");
+    try {
+      expect(await run(line)).toEqual(SENT);
+    } finally {
+      await sh("rm -f eddy.sqlite*", project.path);
+    }
+  });
+
   test("a worker says that it cannot see EDDY_TOKEN", async () => {
     const flags = "--allow-env=EDDY_BROKER,EDDY_HTTP_TOKEN --allow-read=. --allow-net=127.0.0.1";
     await using worker = start(`${flags} ${EDDY} worker --http 0`, {

@@ -33,12 +33,17 @@ test("an app with only the client enqueues jobs, which the other Worker runs wit
       telemetry: { enabled: false },
       handleStructuredLogs: ({ message }) => message.includes("E-mail sent") && sent.push(message),
       workers: [
-        { ...app, name: "app", bindings: { EDDY_TOKEN: "secret" }, serviceBindings: { [binding]: service } },
+        {
+          ...app,
+          name: "app",
+          bindings: { EDDY_TOKEN: "a-token-for-this-test" },
+          serviceBindings: { [binding]: service },
+        },
         {
           ...jobs,
           name: "my-jobs",
           compatibilityFlags: ["nodejs_compat"],
-          bindings: { ...redis.variables, EDDY_TOKEN: "secret" },
+          bindings: { ...redis.variables, EDDY_TOKEN: "a-token-for-this-test" },
           durableObjects: { EDDY_DRAINS: { className: "EddyQueue", useSQLite: true } },
         },
       ],
