@@ -4,12 +4,12 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { createJobs, PermanentError, queue } from "../../../../runtimes/app/mod.ts";
 import { JobStream } from "../../../../src/http/clients/stream.ts";
 import { until } from "../../../support/until.ts";
-import { STORES } from "../../../support/workflow_stores.ts";
+import { STORES, type Store } from "../../../support/workflow_stores.ts";
 
 setDefaultTimeout(120_000);
 
 describe.each(["sqlite", "redis", "nats", "postgres"])("on %s", (name) => {
-  let store;
+  let store: Store;
   beforeAll(async () => {
     store = await STORES[name]();
   });
