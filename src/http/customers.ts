@@ -40,7 +40,7 @@ export function serveCustomers(app: Hono): void {
     const customer = customerIn(url.pathname);
     url.pathname = url.pathname.replace(/^\/for\/[^/]+/, "");
     if (customer === undefined || !FOR_A_KEY.test(url.pathname)) return c.notFound();
-    return app.fetch(forwarded(c.req.raw, url, customer), c.env);
+    return app.fetch(forwarded(c.req.raw, url, customer));
   });
 }
 

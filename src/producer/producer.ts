@@ -759,7 +759,7 @@ function warnOfOwnSuccessor(queue: string, jobs: readonly NewJob[], sent: readon
   }
 }
 
-/** Returns the error for an enqueue that of `all` jobs that failed after `results`, in a request of `sent` jobs. */
+/** Returns the error for an enqueue of `all` jobs that failed after `results`, in a request of `sent` jobs. */
 function failure(
   queue: string,
   { error, unchanged }: EnqueueFailure,
