@@ -26,20 +26,6 @@ const TARGET = new RegExp(String.raw`${NAME}(?=\s*[,\]}])`, "g");
 const FROM_RUN =
   /\s*=\s*(?:await\s+)?(?:Promise\.all\(\[\s*)?[\w$]+\.(?:body|step|invoke|waitFor|receive)\b/y;
 
-export const CHANGES_VARIABLE =
-  "A step changes a variable of its workflow, and a replay loses that change. Return the value from the step";
-
-/** The source texts of the steps that were checked, for each workflow's function. */
-const checked = new WeakMap<Fn, Set<string>>();
-
-/** Like {@linkcode changedVariable}, but checks each step only once in this process. */
-export function newlyChangedVariable(workflow: Fn, step: Fn): string | undefined {
-  const [steps, source] = [checked.get(workflow) ?? new Set<string>(), textOf(step)];
-  if (steps.has(source)) return undefined;
-  checked.set(workflow, steps.add(source));
-  return changedVariable(textOf(workflow), source);
-}
-
 /** The finding for each step's source text, for each workflow's function. */
 const findings = new WeakMap<Fn, Map<string, string | undefined>>();
 
@@ -51,7 +37,7 @@ export function lostWrite(workflow: Fn, step: Fn, name: string): string | undefi
   const variable = steps.get(source);
   return (
     variable &&
-    `Step "${name}" changes the variable ${variable}, and a replay has lost that change. Return the value from the step instead. This run has not saved the value, so restart it from that step if later code needs it`
+    `Step "${name}" changes the variable ${variable}, and a replay has lost that change. If later code needs the value, return it from a step with a new name, and restart the run from this step. Otherwise remove the change`
   );
 }
 

@@ -96,8 +96,9 @@ describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) 
   );
 
   test("a run keeps its id for as long as keepDone says, also past a shorter window", async () => {
-    const runs = queue(nats.name(), { dedupeWindow: 100 }).workflow(asNamed, { keepDone: { for: "1 day" } });
-    const jobs = keeping(runs);
+    const workflow = queue(nats.name()).workflow(asNamed, { keepDone: { for: "1 day" } });
+    const jobs = keeping(workflow);
+    const runs = queue(workflow.name, { dedupeWindow: 100 });
     await added(jobs, runs, "done", "failed");
     await jobs.drain();
     await Bun.sleep(300);

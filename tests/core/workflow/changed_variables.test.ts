@@ -1,6 +1,7 @@
 /** A step that changes a variable of its workflow, which a replay would lose. */
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the strings are source texts
 import { describe, expect, test } from "bun:test";
+import { MemoryBroker } from "../../../adapters/memory.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { changedVariable } from "../../../src/workflow/changed_variables.ts";
 
@@ -105,27 +106,53 @@ test("a workflow with a huge literal is not read", () => {
   expect(changedVariable(`(run) => { let total; run.step("a", ${step}) }`, step)).toBeUndefined();
 });
 
-const ORDERS = queue("orders").workflow(async (run) => {
-  let total = 0;
-  await run.step("price", () => {
-    total = 5;
-  });
-  await run.sleep("wait", 1);
-  return total;
-});
+describe("a step that changes a variable", () => {
+  const charged: number[] = [];
+  const lossy = async (run) => {
+    let cents = 0;
+    await run.step("price", () => {
+      cents = 4200;
+    });
+    if (run.body === "waits") await run.waitFor("approved");
+    await run.step("charge", () => void charged.push(cents));
+  };
 
-test("a worker warns once, with the step and the variable", async () => {
-  const warnings: unknown[] = [];
-  const jobs = createJobs({
-    broker: "memory:",
-    queues: [ORDERS],
-    log: (level, message, { step, variable }) => level === "warn" && warnings.push([message, step, variable]),
-  });
-  await jobs.start();
-  for (const id of ["a", "b"]) {
-    await jobs.enqueue(ORDERS, null, { id });
-    await jobs.result(ORDERS, id);
+  /** Returns a function that deploys a workflow, acts on the run `o`, drains, and returns the run. */
+  function deploys() {
+    const broker = new MemoryBroker({ now: Date.now, wallNow: Date.now });
+    charged.length = 0;
+    return async (fn, act) => {
+      const orders = queue("orders").workflow(fn);
+      const jobs = createJobs({ broker: () => broker.connect(), queues: [orders], log() {} });
+      await act(jobs, orders);
+      await jobs.drain();
+      const { run } = await jobs.find(orders, "o");
+      await jobs.close();
+      return run;
+    };
   }
-  await jobs.close();
-  expect(warnings).toEqual([[expect.stringContaining("A step changes a variable"), "price", "total"]]);
+
+  test("does no harm in a run without a replay", async () => {
+    const run = await deploys()(lossy, (jobs, orders) => jobs.enqueue(orders, "at once", { id: "o" }));
+    expect(run.status).toBe("done");
+    expect(charged).toEqual([4200]);
+  });
+
+  test("blocks a replay, and the advice repairs the run", async () => {
+    const deploy = deploys();
+    await deploy(lossy, (jobs, orders) => jobs.enqueue(orders, "waits", { id: "o" }));
+    const run = await deploy(lossy, (jobs, orders) => jobs.signal(orders, "o", "approved"));
+    expect(run.status).toBe("blocked");
+    expect(run.reason).toContain('Step "price" changes the variable cents');
+    expect(charged).toEqual([]);
+
+    const fixed = async (run) => {
+      const cents = await run.step("get the price", () => 4200);
+      await run.step("charge", () => void charged.push(cents));
+    };
+    expect((await deploy(fixed, (jobs, orders) => jobs.resume(orders, "o"))).status).toBe("blocked");
+    const restart = (jobs, orders) => jobs.restart(orders, "o", { from: "price" });
+    expect((await deploy(fixed, restart)).status).toBe("done");
+    expect(charged).toEqual([4200]);
+  });
 });

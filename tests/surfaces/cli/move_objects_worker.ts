@@ -20,7 +20,7 @@ export const naps = queue<number>("naps", { dedupeWindow: "1d" }).workflow(
     await run.sleep("nap", run.body);
     return await run.step("after", () => record(run.id, "after", before));
   },
-  { concurrency: 50 },
+  { concurrency: 50, keepDone: { for: "1d" } },
 );
 
 export const children = queue<null>("children").workflow((run) => run.waitFor("go"));

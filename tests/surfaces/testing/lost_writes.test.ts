@@ -90,6 +90,27 @@ const USES: Record<string, (run: Run, read: () => unknown) => unknown> = {
   "a later step": (run, read) => run.step("send", () => read()),
 };
 
+/** The forms that Eddy finds in the source of a workflow. */
+const KNOWN = {
+  async direct(run) {
+    let total = 0;
+    await run.step("count", () => void (total = 5));
+    return total;
+  },
+  async body(run) {
+    await run.step("count", () => void (run.body.total = 5));
+    return run.body.total;
+  },
+};
+
+test.each(Object.entries(KNOWN))(
+  "a known write (%s) blocks the run, unless replays are off",
+  async (_, fn) => {
+    await expect(play(fn)).rejects.toThrow('is blocked. Step "count" changes the variable');
+    expect((await play(fn, { replayAfterSteps: false })).result).toBe(5);
+  },
+);
+
 describe.each(Object.entries(FORMS))("a lost write (%s)", (_, write) => {
   test.each(Object.entries(USES))("fails a test of %s, unless replays are off", async (_, use) => {
     for (const sleeps of [false, true]) {
@@ -126,7 +147,8 @@ test("a write to the body is lost, and so is one that an undo reads", async () =
   const seen: unknown[] = [];
   await play(async (run) => {
     let id = "none";
-    await run.step("book", () => void (id = Object(run.body).id = "b_1"), { undo: () => seen.push(id) });
+    const book = () => void (id = Object(run.body).id = "b_1");
+    await run.step("book", () => book(), { undo: () => seen.push(id) });
     throw new Error(String(seen.push(Object(run.body).id)));
   });
   expect(seen).toEqual([undefined, "none"]);
@@ -211,15 +233,12 @@ test("warnings are printed, but neither failed attempts nor the lines of an app 
   await play(async (run) => void run.waitFor("dropped"));
   await play(
     async (run) => {
-      let total = 0;
-      await run.step("count", () => {
-        total += 5;
-      });
-      run.log.info("counted", { total });
+      run.log.warn("nothing to count");
+      run.log.info("counted");
       await run.step("fails", () => Promise.reject(new Error("no")), { maxAttempts: 2 });
     },
     {},
     {},
   );
-  expect(lines).toEqual([expect.stringContaining("A step changes a variable")]);
+  expect(lines).toEqual(["nothing to count"]);
 });
