@@ -44,7 +44,7 @@ export async function measureColdStart(context: Context, rounds: number): Promis
     return {
       script,
       flags: ["nodejs_compat"],
-      variables: { ...redis.variables, EDDY_BROKER, EDDY_TOKEN: "secret" },
+      variables: { ...redis.variables, EDDY_BROKER, EDDY_TOKEN: "a-token-for-this-bench" },
     };
   };
   const prepare = async (
