@@ -246,6 +246,10 @@ async function act(chat: Chat<UIMessage>, { actions, approves }: ReturnType<type
   }
 }
 
+/** The SDK's page gets the error of a tool, and Eddy's does not. */
+const withoutToolError = (page) =>
+  JSON.parse(JSON.stringify(page).replaceAll('"RangeError: No luck"', '"The tool has failed"'));
+
 function pageOf({ messages, status }: Chat<UIMessage>) {
   const shown = messages.map(({ role, parts, metadata }) => ({
     role,
@@ -281,7 +285,7 @@ test.each(SEEDS)(
       expect(unrewritten(requests)).toEqual(unrewritten(plain.requests.splice(0)));
       for (const [index, request] of eddy.requests.entries())
         if (eddy.isBroken(index)) expect(eddy.requests[index + 1]).toEqual(request);
-      expect(pageOf(chat)).toEqual(pageOf(expected));
+      expect(pageOf(chat)).toEqual(withoutToolError(pageOf(expected)));
 
       const [got, wanted] = [eddy.events.splice(0), plain.events.splice(0)];
       const all = (events: typeof got, name: string) =>
