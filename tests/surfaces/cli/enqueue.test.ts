@@ -319,7 +319,7 @@ describe("commands for operators", () => {
     expect(drained.out + drained.err).not.toContain("hush");
 
     const dead = await run("dead", "q");
-    expect(dead.out).toMatch(/^a {2}attempts 1 of 5, failed .+Z: gone\\n\\x1b\[31mred\nb /);
+    expect(dead.out).toMatch(/^a {2}attempts 1 of 16, failed .+Z: gone\\n\\x1b\[31mred\nb /);
     expect(dead.out).not.toContain("hush");
     expect((await run("dead", "q", "--bodies", "--limit", "1")).out).toContain('\n  "hush"\n');
     const newest = await run("dead", "q", "--newest", "--limit", "1");
