@@ -196,7 +196,7 @@ describe("settlements", () => {
       planSettlements([{ delivery: delivery("a", 1, 1), verdict }])
         .steps.flat()
         .slice(4);
-    const next = ["next", "5", "3|g|1", "2u", "0|0|1|t|b| {}\nb"];
+    const next = ["next", "5", "3|g|1", "2u", "0|0|1|t|b| {}\nb", ""];
     expect(argsOf({ kind: "ack", enqueue, saved: "x" })).toEqual(["1a*1", ...next]);
     expect(argsOf({ kind: "ack", enqueue, keep, saved: "x" })).toEqual([
       ...["1k*1+", "1", "9", '"1"', ...next],
