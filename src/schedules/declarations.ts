@@ -59,9 +59,21 @@ export class Declarations {
     return this.#declared.templates.size > 0 || offers(this.#store.queue, "jobIndex");
   }
 
+  /** Returns the declared schedules among these records. Reads them only if they may not be this worker's. */
+  async among(names: readonly string[]): Promise<ReadonlySet<string>> {
+    if (this.#isOwn(this.#seen)) return new Set(names.filter((name) => this.#declared.templates.has(name)));
+    const records = [...(await this.#store.named(names)).values()];
+    return new Set(records.flatMap((record) => (readScheduleEntry(record).isRemoved ? [] : record.name)));
+  }
+
+  /** True if a queue with this version of the manifest follows this worker's declarations. */
+  #isOwn(version: string | undefined): boolean {
+    return version?.startsWith(versionPrefix(this.#declared)) ?? !this.needsManifest;
+  }
+
   /** Call with the manifest's version that a claim reported. Returns true if `sync` has work to do. */
   notice(version: string | undefined): boolean {
-    if (version?.startsWith(versionPrefix(this.#declared)) ?? !this.needsManifest) {
+    if (this.#isOwn(version)) {
       this.#phase = "running";
       this.#seen = version;
       this.syncAt = Number.POSITIVE_INFINITY;

@@ -25,6 +25,8 @@ export interface ScheduleEntry
     Pick<StoredSchedule, "at" | "last" | "isPaused" | "isResumed"> {
   /** False if it was created at run time. The two kinds may use the same name. */
   readonly isDeclared: boolean;
+  /** True once a schedule that was created at run time has met a declared one of its name. */
+  readonly hasNamesake?: true | undefined;
   /** When its times were last changed, or when it was removed. */
   readonly changedAt?: number | undefined;
   /** Its times before a change, while some of them still need their jobs. */
@@ -44,7 +46,7 @@ export const ALL_SCHEDULES = { after: "schedule:", before: "schedule;" } as cons
 /** How long a schedule is remembered after it was removed from the code, in milliseconds. */
 const REMEMBERED_MS = 30 * 86_400_000;
 
-/** The most characters of a stored name. Ids and the names of records have 200, and add up to 28 to it. */
+/** The most characters of a stored name. Ids and the names of records have 200, and add up to 29 to it. */
 export const MAX_NAME_LENGTH = 170;
 
 /** True if a text can be a schedule's name, as a user gives it. */
@@ -60,6 +62,14 @@ export function recordName({ name, isDeclared }: Pick<ScheduleEntry, "name" | "i
 /** The reverse of {@linkcode recordName}. */
 export function nameInRecord(record: string): string {
   return record.replace(/^schedule:\w+:/, "");
+}
+
+/** Returns the record that a declared schedule of the same name would have, for one created at run time. */
+export function namesakeOf(record: string): string | undefined {
+  const name = nameInRecord(record);
+  return record === recordName({ name, isDeclared: false })
+    ? recordName({ name, isDeclared: true })
+    : undefined;
 }
 
 export function toValue({ body, ...head }: ScheduleEntry): string {
@@ -93,7 +103,12 @@ export function deleted(entry: ScheduleEntry, now: number): ScheduleEntry | unde
   return entry.wasJob && { ...removed(entry, now), isPaused: undefined, moved: undefined };
 }
 
-/** Returns the job for one of a schedule's times. Its id keeps out a second job for that time. */
+/**
+ * Returns the job for one of a schedule's times. Its id keeps out a second job for that time.
+ *
+ * Only a schedule with a namesake marks its ids. Otherwise two releases that share a queue would give one
+ * occurrence two ids.
+ */
 export function toDueJob(
   {
     name,
@@ -101,12 +116,14 @@ export function toDueJob(
     key,
     body,
     headers,
-  }: Pick<ScheduleTemplate, "name" | "priority" | "key" | "body" | "headers">,
+    hasNamesake,
+  }: Pick<ScheduleEntry, "name" | "priority" | "key" | "body" | "headers" | "hasNamesake">,
   at: number,
 ): NewJob {
   const { [SCHEDULE_HEADER]: _, ...own } = headers;
   const time = new Date(at).toISOString().replace(".000Z", "Z");
-  return { id: `${name}@${time}`, body, headers: own, priority, delayMs: 0, dedupe: true, key };
+  const id = `${name}@${time}${hasNamesake ? ":set" : ""}`;
+  return { id, body, headers: own, priority, delayMs: 0, dedupe: true, key };
 }
 
 export function hasSameTimes(a: Pattern, b: Pattern): boolean {

@@ -77,7 +77,8 @@ export class Keeper extends RecordKeeper {
     }
     void this.#work(host, async () => {
       if (needsSync) await this.#declarations.sync(version === undefined);
-      if (dueInMs === 0) await tickAll(this.#store, this.#log, this.sweep, this.context.skipReason);
+      if (dueInMs === 0)
+        await tickAll(this.#store, this.#declarations, this.#log, this.sweep, this.context.skipReason);
     });
     return Infinity;
   }
@@ -97,7 +98,7 @@ export class Keeper extends RecordKeeper {
       this.#planCheck(host);
       if (!this.isBusy && host.isFull() && platform.now() >= Math.max(this.#dueAt, this.retryAt))
         void this.#work(host, () =>
-          tickUnlessPaused(this.#store, this.#log, this.sweep, this.context.skipReason),
+          tickUnlessPaused(this.#store, this.#declarations, this.#log, this.sweep, this.context.skipReason),
         );
     });
   }

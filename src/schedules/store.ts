@@ -14,6 +14,7 @@ import {
   type RecordQueue,
   type RecordWrite,
 } from "../broker.ts";
+import { withoutTakenId } from "../job/enqueue/taken_ids.ts";
 import { markOf } from "../job/paused_keys/store.ts";
 import type { Platform } from "../platform.ts";
 import type { Send } from "../util/async.ts";
@@ -100,8 +101,14 @@ export class ScheduleStore {
     const jobs = changes.flatMap((change) => change.jobs ?? []);
     // One request may not hold a large body twice. The ids of the jobs make it safe to send them ahead.
     const isLarge = jobs.some(({ body }) => body.length > MAX_LENGTH / 2);
-    if (isLarge) await this.send("enqueue", () => this.queue.enqueue(this.platform.randomId(), jobs));
+    if (isLarge) await this.#sendAhead(jobs);
     return await this.send("writeRecords", () => this.queue.writeRecords(writes, isLarge ? [] : jobs));
+  }
+
+  async #sendAhead(jobs: readonly NewJob[]): Promise<void> {
+    const answers = await this.send("enqueue", () => this.queue.enqueue(this.platform.randomId(), jobs));
+    const refused = jobs.filter((_, index) => answers[index]?.isHeldByOtherKey);
+    if (refused.length > 0) await this.#sendAhead(refused.map(withoutTakenId));
   }
 
   /** Writes any number of changes. Returns false after the first batch that fails. */

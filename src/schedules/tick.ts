@@ -10,7 +10,8 @@ import { describeThrown } from "../errors.ts";
 import { UNFINISHED } from "../port/states.ts";
 import { isOfRuns } from "../workflow/sweep.ts";
 import { advance } from "./advance.ts";
-import { nameInRecord, readScheduleEntry, type ScheduleEntry, toDueJob } from "./entry.ts";
+import type { Declarations } from "./declarations.ts";
+import { nameInRecord, namesakeOf, readScheduleEntry, type ScheduleEntry, toDueJob } from "./entry.ts";
 import { MAX_LENGTH, type ScheduleChange, type ScheduleStore } from "./store.ts";
 
 /** When to try a schedule again that this worker cannot read, in milliseconds. */
@@ -36,17 +37,19 @@ interface Tick extends ScheduleChange {
 /** Advances the schedules that are due. Stops early if another worker is doing the same. */
 export async function tickAll(
   store: ScheduleStore,
+  declarations: Declarations,
   log: ScheduleLog,
   sweep: Sweep,
   skipReason?: string,
 ): Promise<void> {
   for (let hasMore = true; hasMore; ) {
     const page = await store.read({ kind: "due" });
+    const declared = await declarations.among(page.records.flatMap(({ name }) => namesakeOf(name) ?? []));
     // Lazily, so that only the jobs of one batch are in memory.
     const ticks = page.records
       .values()
       .filter((record) => !isOfRuns(record))
-      .map((record) => tickOf(store, record, log, skipReason));
+      .map((record) => tickOf(store, record, declared, log, skipReason));
     for (const batch of store.batches(ticks)) if (!(await writeTicks(store, batch, log))) return;
     hasMore = (await sweep(page)) && page.hasMore;
   }
@@ -55,16 +58,24 @@ export async function tickAll(
 /** Like `tickAll`, for a caller without a claim's reply, which would account for a pause of the queue. */
 export async function tickUnlessPaused(
   store: ScheduleStore,
+  declarations: Declarations,
   log: ScheduleLog,
   sweep: Sweep,
   skipReason?: string,
 ): Promise<void> {
   if ((await store.read({ kind: "due" })).records.length === 0) return;
   const sizes = await store.send("sizes", async () => store.queue.sizes?.());
-  if (!sizes?.paused) await tickAll(store, log, sweep, skipReason);
+  if (!sizes?.paused) await tickAll(store, declarations, log, sweep, skipReason);
 }
 
-function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog, skipReason?: string): Tick {
+/** @param declared has the record of the declared schedule with the same name, if there is one. */
+function tickOf(
+  store: ScheduleStore,
+  record: QueueRecord,
+  declared: ReadonlySet<string>,
+  log: ScheduleLog,
+  skipReason?: string,
+): Tick {
   const { name, version, value } = record;
   if (name === MAIN_RECORD) return store.manifestChange(version, JSON.parse(value));
   try {
@@ -80,9 +91,11 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog, ski
     // The next tick looks this job up. A broker without an index finds a job with `records` quickly.
     const findable = skipsOverlap && !offers(store.queue, "jobIndex") && { records: [] };
     const times = skipsOverlap ? runs.slice(-1) : runs;
-    const jobs = times.map((at) => ({ ...toDueJob(entry, at), ...findable }));
+    // The mark comes with the first job whose id has it, so that the next tick finds the last job.
+    const mark = times.length > 0 && declared.has(namesakeOf(name) ?? "") && ({ hasNamesake: true } as const);
+    const jobs = times.map((at) => ({ ...toDueJob({ ...entry, ...mark }, at), ...findable }));
     const note = first < (times[0] ?? now) ? droppedNote(first, now) : undefined;
-    const tick = { ...store.change(name, version, next), jobs, note };
+    const tick = { ...store.change(name, version, next && { ...next, ...mark }), jobs, note };
     if (!skipsOverlap || last === undefined || next === undefined || jobs.length === 0) return tick;
     return { ...tick, overlap: { id: toDueJob(entry, last).id, skipped: { ...next, last } } };
   } catch (error) {

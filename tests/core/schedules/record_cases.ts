@@ -49,6 +49,18 @@ export const recordCases: readonly ScheduleCase[] = [
     },
   },
   {
+    name: "a declared schedule and one that was set lose no run if they share a name, and only then do ids change",
+    async run(station) {
+      const { work, schedules } = station;
+      const own = [every("a", "1m", work, "declared")];
+      await schedules.set(every("a", "1m", work, "set"));
+      await schedules.set(every("b", "1m", work, "set"));
+      same((await station.drains(1, MINUTE, [])).sort(), ["a@12:01", "b@12:01"], "without the declared one");
+      await station.drain(own);
+      same((await station.drains(1, MINUTE, own)).sort(), ["a@12:02", "a@12:02:set", "b@12:02"], "with it");
+    },
+  },
+  {
     name: "schedules use none of the queue's rate",
     async run(station) {
       const own = Array.from({ length: 10 }, (_, n) => every(`s${n}`, "2m", station.work, n));
