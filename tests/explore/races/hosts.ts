@@ -96,7 +96,12 @@ export const HOSTS: Record<string, () => Promise<Host>> = {
 };
 
 /** Returns a report for each history that breaks a promise. */
-export async function playSeeds(name: string, seeds: readonly number[], lanes: number): Promise<string[]> {
+export async function playSeeds(
+  name: string,
+  seeds: readonly number[],
+  lanes: number,
+  share?: number,
+): Promise<string[]> {
   const host = await HOSTS[name]();
   const waiting = [...seeds];
   const reports: string[] = [];
@@ -104,7 +109,7 @@ export async function playSeeds(name: string, seeds: readonly number[], lanes: n
     const lane = await host.lane(n);
     while (waiting.length > 0) {
       const seed = waiting.shift();
-      const history = await lane.play(planOf(seed));
+      const history = await lane.play(planOf(seed, share));
       const broken = judge(history, name === "nats");
       if (broken.length > 0)
         reports.push(`${name}, seed ${seed}, ${broken.join("; ")}\n${describeHistory(history)}`);

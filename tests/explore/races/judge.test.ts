@@ -18,7 +18,35 @@ const cancel = call("cancel", 3, 8, "delayed");
 const dies = [ran(1, 3, "dead")];
 const dead = { n: 1, state: "dead" };
 
+const north = (one) => ({ ...one, customer: "north", isFor: true });
+const south = (one) => ({ ...one, customer: "south", isFor: true });
+
 test.each([
+  [
+    "A duplicate has its holder's key",
+    history("plain", [north(add(1, 1, 2)), south(add(2, 3, 4, "duplicate"))], [waits(1)]),
+    history("plain", [north(add(1, 1, 2)), south(add(2, 3, 4, "refused"))], [waits(1)]),
+  ],
+  [
+    "A duplicate has its holder's key",
+    history("plain", [north(add(1, 1, 2)), north(add(2, 3, 4, "refused"))], [waits(1)]),
+    history("plain", [north(add(1, 1, 2)), north(add(2, 3, 4, "duplicate"))], [waits(1)]),
+  ],
+  [
+    "21: an accepted job runs",
+    history("latest", [north(add(1, 1, 2)), south(add(2, 3, 4))], [waits(2)]),
+    history("latest", [north(add(1, 1, 2)), north(add(2, 3, 4))], [waits(2)]),
+  ],
+  [
+    "21: an accepted job runs",
+    history("plain", [north(add(1, 1, 2)), south(cancel)]),
+    history("plain", [north(add(1, 1, 2)), north(cancel)]),
+  ],
+  [
+    "A customer reads no job of another",
+    history("plain", [north(add(1, 1, 2)), south(find(3, 1))], [waits(1)]),
+    history("plain", [north(add(1, 1, 2)), south(find(3))], [waits(1)]),
+  ],
   [
     "21: an accepted job runs",
     history("plain", [add(1, 1, 2)]),

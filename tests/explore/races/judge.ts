@@ -27,6 +27,8 @@ const isGone = (remover: Remover, by: number) => remover?.end < by;
 const mayBeGone = (remover: Remover, by: number) => remover?.begin < by;
 const isAccepted = ({ enqueue }: Job) => enqueue.answer === "accepted";
 const isOlder = (job: Job, than: Job) => job.enqueue.end < than.enqueue.begin;
+const isOwn = (call: Call, job: Job) => call.customer === job.enqueue.customer;
+const isKeptOut = ({ answer }: Call) => answer === "duplicate" || answer === "refused";
 const startsAfter = (job: Job, tick: number) => job.attempts.some(({ begin }) => begin > tick);
 const endedAs = (job: Job, outcomes: readonly string[], by = Infinity) =>
   job.attempts.some(({ outcome, end }) => outcomes.includes(outcome) && end < by);
@@ -53,7 +55,8 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
   const isDebounced = isLatest || kind === "untilStarted";
   // Not promised on NATS: an "untilStarted" duplicate never runs. It is stored for a moment.
   const jobs = all.filter(
-    ({ enqueue }) => enqueue.answer !== "duplicate" || (isNats && kind === "untilStarted"),
+    ({ enqueue }) =>
+      !isKeptOut(enqueue) || (isNats && kind === "untilStarted" && enqueue.answer === "duplicate"),
   );
   const redrives = of("runNow", "redrive", "redriveKey").filter(
     ({ answer, error }) => error || answer === "dead" || (answer?.changed ?? answer) > 0,
@@ -80,7 +83,9 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     if (call === job.enqueue || job.enqueue.begin > end || job.left) return false;
     const waits =
       !startsAfter(job, end) && !endedAs(job, ["done"]) && (isRedriven(end) || !endedAs(job, ["dead"]));
-    if (verb === "enqueue") return isLatest && waits;
+    if (verb === "enqueue") return isLatest && waits && isOwn(call, job) && !isKeptOut(call);
+    // Not promised: a customer's slow call spares a job that is enqueued between its lookup and its write.
+    if (call.isFor && !isOwn(call, job) && job.enqueue.end < call.begin) return false;
     if (verb === "deleteKey") return endedAs(job, ["dead"], end) && !startsAfter(job, end);
     if (verb === "cancelKey" || error) return verb === "delete" || verb.startsWith("cancel");
     if (!reports(call)) return false;
@@ -90,15 +95,27 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
   }
 
   const takenBy = (why: Explanation, call: Call) => jobs.filter((job) => why.get(job) === call);
-  const mustSee = (call: Call, job: Job) => isAccepted(job) && job.enqueue.end < call.begin;
+  /** Jobs of several customers can have one id at a time. A customer's lookup may then meet another's first. */
+  const mayBeHidden = (call: Call, job: Job) =>
+    !isOwn(call, job) ||
+    jobs.some(
+      (other) =>
+        !isOwn(call, other) &&
+        other.enqueue.begin < call.end &&
+        (isDebounced || endedAs(other, ["dead"], call.end)),
+    );
+  const mustSee = (call: Call, job: Job) =>
+    isAccepted(job) && job.enqueue.end < call.begin && !(call.isFor && mayBeHidden(call, job));
   const isStored = (call: Call, job: Job, remover: Remover) =>
     mustSee(call, job) && !mayBeGone(remover, call.end) && !mayBeReplaced(job, call.end);
   const isComplete = ({ answer, error }: Call) => !error && !answer?.isIncomplete && !answer?.refused?.length;
   const mayCancelRun = (job: Job) =>
     isRun &&
     of("cancel", "cancelKey").some(
-      ({ verb, answer, error, end }) =>
-        end > job.enqueue.begin && (error || verb === "cancelKey" || UNFINISHED.includes(answer)),
+      ({ verb, answer, error, end, ...call }) =>
+        end > job.enqueue.begin &&
+        (!call.isFor || call.customer === job.enqueue.customer || job.enqueue.end > call.begin) &&
+        (error || verb === "cancelKey" || UNFINISHED.includes(answer)),
     );
   const wasSeenDead = (job: Job, by: number) =>
     lookups.some(({ answer, end }) => answer?.n === job.n && answer.state === "dead" && end < by);
@@ -125,6 +142,17 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
         !isGone(why.get(job), call.begin),
     );
 
+  const keptOut = of("enqueue").filter(isKeptOut);
+  /** Returns the jobs that may have held the id during an enqueue. */
+  const holders = (why: Explanation, call: Call) =>
+    jobs.filter(
+      (job) =>
+        job.enqueue !== call &&
+        job.enqueue.begin < call.end &&
+        !isGone(why.get(job), call.begin) &&
+        !isReplaced(job, call.begin),
+    );
+
   const facts: Record<string, boolean> = {
     "A call fails only if it loses a reply": calls.every(
       ({ error, caller }) => !error || history.calls.some((one) => one.losesReply && one.caller === caller),
@@ -144,13 +172,17 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     "23: a lookup shows only a stored job": lookups.every(
       ({ answer, end }) => !answer || jobs.some(({ n, enqueue }) => n === answer.n && enqueue.begin < end),
     ),
-    '25: "latest" keeps no job out': !isLatest || jobs.length === all.length,
+    "A customer reads no job of another": lookups.every(
+      (call) => !call.isFor || all.every((job) => job.n !== call.answer?.n || isOwn(call, job)),
+    ),
+    '25: "latest" keeps no job out': !isLatest || of("enqueue").every(({ answer }) => answer !== "duplicate"),
     "25: the last body runs last":
       kind !== "latest" ||
       jobs.every((job) =>
         jobs.every(
           (next) =>
             !isOlder(job, next) ||
+            !isOwn(job.enqueue, next) ||
             !job.attempts.some(({ begin }) => begin > next.attempts[0]?.begin && !isRedriven(begin)),
         ),
       ),
@@ -181,7 +213,9 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     "24: a lookup shows the newest job": (job, remover) =>
       lookups.every((call) => {
         const shown = jobs.find(({ n }) => n === call.answer?.n);
-        const mayShowEither = kind === "unordered" || isRedriven(call.end);
+        // Debounced jobs of different keys have no order.
+        const isUnordered = kind === "unordered" || (isDebounced && shown && !isOwn(shown.enqueue, job));
+        const mayShowEither = isUnordered || isRedriven(call.end);
         return !shown || mayShowEither || !isOlder(shown, job) || !isStored(call, job, remover);
       }),
     "26: a call by key changes each dead letter": (job, remover) =>
@@ -195,17 +229,10 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
       of("cancel", "delete").every((call) => sparesSuccessors(why, call)),
     "23: a call that reports a job has taken one": (why) =>
       calls.filter(reports).every((call) => takenBy(why, call)[0] || sharesFinished(why, call)),
-    "23: a job that is gone holds no id": (why) =>
-      all.every(
-        ({ n, enqueue: { answer, begin, end } }) =>
-          answer !== "duplicate" ||
-          jobs.some(
-            (job) =>
-              job.n !== n &&
-              job.enqueue.begin < end &&
-              !isGone(why.get(job), begin) &&
-              !isReplaced(job, begin),
-          ),
+    "23: a job that is gone holds no id": (why) => keptOut.every((call) => holders(why, call).length > 0),
+    "A duplicate has its holder's key, and a refused job has another": (why) =>
+      keptOut.every((call) =>
+        holders(why, call).some((job) => isOwn(call, job) === (call.answer === "duplicate")),
       ),
   };
 
@@ -259,9 +286,10 @@ function* explanations(
 /** Returns a history as lines, in the order of its events. */
 export function describeHistory({ kind, calls, attempts, left }: History): string {
   const lines = [
-    ...calls.map(({ begin, end, caller, verb, id, job, answer, error, losesReply }) => {
+    ...calls.map(({ begin, end, caller, verb, id, job, answer, error, losesReply, customer, isFor }) => {
       const call = [
         `caller ${caller}:`,
+        customer && `${isFor ? "for" : "as"} ${customer}`,
         verb,
         id,
         job && JSON.stringify(job),

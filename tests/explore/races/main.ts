@@ -12,11 +12,20 @@ const HELP = `Races callers and workers on a few ids, and judges each history by
   --histories N    for each broker. Default 200
   --from N         the first seed. Default 1
   --seed N         plays only this seed, again and again: a seed fixes the calls, but not their timing
+  --customers      gives callers of different keys the same ids in every history. Default: in 40 %
   --lanes N        how many histories are played at once. Default 12`;
 
 const text = { type: "string" } as const;
 const { values } = parseArgs({
-  options: { broker: text, histories: text, from: text, seed: text, lanes: text, help: { type: "boolean" } },
+  options: {
+    broker: text,
+    histories: text,
+    from: text,
+    seed: text,
+    lanes: text,
+    customers: { type: "boolean" },
+    help: { type: "boolean" },
+  },
 });
 const { broker, histories = 200, from = 1, seed, lanes = 12 } = values;
 const isUsable =
@@ -29,7 +38,7 @@ if (values.help || !isUsable) {
 const seeds = Array.from({ length: Number(histories) }, (_, n) => Number(seed ?? Number(from) + n));
 let failed = 0;
 for (const name of broker ? [broker] : Object.keys(HOSTS)) {
-  const reports = await playSeeds(name, seeds, Number(lanes));
+  const reports = await playSeeds(name, seeds, Number(lanes), values.customers ? 1 : undefined);
   for (const report of reports) console.log(`FAIL ${report}`);
   console.log(`${name}: ${reports.length} of ${seeds.length} histories break a promise`);
   failed += reports.length;

@@ -41,6 +41,10 @@ export interface PlannedCall {
   readonly afterMs: number;
   readonly job?: PlannedJob;
   readonly losesReply?: boolean;
+  /** Set if callers of different keys share the ids. */
+  readonly customer?: string;
+  /** True if the call goes through `jobs.for` or `/for/KEY`. Otherwise only an enqueue names its customer. */
+  readonly isFor?: boolean;
 }
 
 /** The distance and the clock of one app. */
@@ -53,7 +57,7 @@ export interface Place {
 export interface Plan {
   readonly seed: number;
   readonly kind: Kind;
-  /** Each id then has a key of its own, because a call by key need not spare another key's job with that id. */
+  /** Each id then has keys of its own: one, or one for each customer. */
   readonly hasKeys: boolean;
   readonly callers: readonly (readonly PlannedCall[])[];
   /** Those of the callers, of which the first also runs a worker, and that of a second worker. */
@@ -62,7 +66,11 @@ export interface Plan {
 
 export const HOUR_MS = 3_600_000;
 
-export function planOf(seed: number): Plan {
+/** @param share is the part of all histories in which callers of different keys share the ids. */
+export function planOf(seed: number, share = 0.4): Plan {
+  const ofCustomers = new Dice(seed, "customers");
+  const isShared = ofCustomers.chance(share);
+  const isFor = ofCustomers.chance(0.5);
   const dice = new Dice(seed, "races");
   const kind = dice.pick([...KINDS, "latest", "reused"] as const);
   const isDebounced = ["latest", "untilStarted", "unordered"].includes(kind);
@@ -70,7 +78,8 @@ export function planOf(seed: number): Plan {
   // A redrive suspends several promises, so most histories have none.
   const revives = dice.chance(0.25) ? 2 : 0;
   const removes = isDebounced && dice.chance(0.5) ? 0 : 3;
-  const byKey = hasKeys && dice.chance(0.3) ? 1 : 0;
+  // A call by key need not spare another key's job with the same id.
+  const byKey = hasKeys && dice.chance(0.3) && !isShared ? 1 : 0;
   const losses = dice.chance(0.15) ? 0.15 : 0;
 
   let jobs = 0;
@@ -102,7 +111,7 @@ export function planOf(seed: number): Plan {
       [byKey, "deleteKey"],
       [byKey * revives, "redriveKey"],
     ]);
-  const caller = (): PlannedCall[] => {
+  const caller = (customer: string): PlannedCall[] => {
     const calls: PlannedCall[] = [];
     const add = (verb: PlannedCall["verb"], id: string, afterMs: number) =>
       calls.push({
@@ -111,6 +120,7 @@ export function planOf(seed: number): Plan {
         afterMs,
         ...(verb === "enqueue" && { job: job() }),
         losesReply: dice.chance(losses),
+        ...(isShared && { customer, isFor }),
       });
     while (calls.length < 5) {
       const [first, id] = [verb(), dice.chance(0.85) ? "a" : "b"];
@@ -130,7 +140,7 @@ export function planOf(seed: number): Plan {
     seed,
     kind,
     hasKeys,
-    callers: [caller(), caller(), caller()],
+    callers: [caller("north"), caller("south"), caller(ofCustomers.pick(["north", "south", "west"]))],
     places: [place(), place(), place(), place()],
   };
 }

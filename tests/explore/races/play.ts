@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { PermanentError, queue } from "../../../src/mod.ts";
+import { IdTakenError, PermanentError, queue } from "../../../src/mod.ts";
 import { HOUR_MS, type Kind, type Plan, type PlannedCall, type PlannedJob } from "./plan.ts";
 
 /** Times are ticks of one counter, so they give the order of events, whatever the clocks say. */
@@ -96,19 +96,23 @@ export async function play(
   const unique = { latest: "latest", unordered: "latest", untilStarted: "untilStarted" }[kind];
   const shown = (job) => (job?.state ? { n: numberIn(job.body), state: job.state } : undefined);
 
-  async function answerOf(jobs, { verb, id: short, job }: PlannedCall) {
+  async function answerOf(app, { verb, id: short, job, customer, isFor }: PlannedCall) {
     const id = `${name}-${short}`;
-    const key = hasKeys ? id : undefined;
-    if (job)
-      return (await jobs.enqueue(target, { name, ...job }, { id, key, unique, delay: job.delayMs })).duplicate
-        ? "duplicate"
-        : "accepted";
+    const key = customer ? `${id}-${customer}` : hasKeys ? id : undefined;
+    const jobs = isFor ? app.for(key) : app;
+    if (job) {
+      const options = { id, key: isFor ? undefined : key, unique, delay: job.delayMs };
+      return jobs.enqueue(target, { name, ...job }, options).then(
+        ({ duplicate }) => (duplicate ? "duplicate" : "accepted"),
+        (error) => (error instanceof IdTakenError ? "refused" : Promise.reject(error)),
+      );
+    }
     if (verb === "find") return shown(await jobs.find(target, id));
-    if (verb === "redrive") return (await jobs.redrive(target, { ids: [id] })).redriven;
+    if (verb === "redrive") return (await app.redrive(target, { ids: [id] })).redriven;
     if (verb.endsWith("Key")) return jobs.bulk(verb.slice(0, -3), { key, queue: target });
     if (verb !== "get") return jobs[verb](target, id);
-    const url = `http://localhost/v1/queues/${target.name}/jobs/${id}?bodies=true`;
-    const response = await jobs.dashboard({ token: TOKEN })(
+    const url = `http://localhost${isFor ? `/for/${key}` : ""}/v1/queues/${target.name}/jobs/${id}?bodies=true`;
+    const response = await app.dashboard({ token: TOKEN })(
       new Request(url, { headers: { authorization: `Bearer ${TOKEN}` } }),
     );
     if (!response.ok && response.status !== 404) throw new Error(await response.text());
