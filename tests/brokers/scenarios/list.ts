@@ -381,6 +381,28 @@ export const SCENARIOS: readonly Scenario[] = [
     },
   },
   ...NAME_SCENARIOS,
+  {
+    name: "a follow-up with another key's id is a dead letter, and the log names a plain duplicate",
+    app: ({ record }) => {
+      const closings = queue("closings");
+      const statements = queue<string>("closing-statements");
+      return {
+        queues: [
+          closings.handle(async (job) => {
+            for (const key of ["north", "south"]) await job.enqueue(statements, key, { id: "march", key });
+            await job.enqueue(statements, "again", { id: "march", key: "north" });
+          }),
+          statements.handle(() => {}),
+        ],
+        log: (level, message, fields) => {
+          if (level === "warn" && JSON.stringify([message, fields]).includes("march"))
+            if (message.includes("duplicate")) record("logged");
+        },
+        start: (producer) => producer.enqueue(closings, null),
+      };
+    },
+    expected: { recorded: ["logged"], dead: [{ attempts: 1, error: 'another key holds its id "march"' }] },
+  },
 ];
 
 export const ALL_SCENARIOS: readonly Scenario[] = [...SCENARIOS, ...LARGE_SCENARIOS];

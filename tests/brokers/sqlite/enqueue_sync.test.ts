@@ -12,6 +12,7 @@ import {
   drain,
   type EddyEvent,
   type EnqueueOptions,
+  IdTakenError,
   InvalidBodyError,
   Producer,
   queue,
@@ -175,6 +176,16 @@ test("the last connection that closes leaves only the database", () => {
   enqueueSync(db, bills, { order: "one" });
   db.close();
   expect(readdirSync(scratch.folder)).toEqual(["jobs.db"]);
+});
+
+test("refuses an id that another key holds", () => {
+  const db = openDatabase();
+  const add = (key: string) => enqueueSync(db, bills, { order: key }, { id: "inv-1", key });
+  expect(add("north").duplicate).toBe(false);
+  expect(() => add("south")).toThrow(IdTakenError);
+  expect(add("north").duplicate).toBe(true);
+  expect(db.query("SELECT key FROM eddy_jobs").values()).toEqual([["north"]]);
+  db.close();
 });
 
 test("succeeds while others write, even as the first step of a transaction", () => {
