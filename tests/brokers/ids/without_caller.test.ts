@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect } from "bun:test";
 import { createJobs } from "../../../runtimes/app/mod.ts";
 import { jobFor, queue } from "../../../src/mod.ts";
-import { every } from "../../../src/schedules/mod.ts";
+import { every, schedules } from "../../../src/schedules/mod.ts";
 import { eventually } from "../../support/eventually.ts";
 import { sharedTest } from "../../support/shared_test.ts";
 import { STORES, type Store } from "../../support/workflow_stores.ts";
@@ -29,6 +29,7 @@ describe.each(BROKERS)("on %s", (name) => {
     const [lines, errors] = [[], []];
     const jobs = createJobs({
       queues,
+      schedules: schedules(),
       broker: () => store.connect(),
       log: (level, message, fields) => lines.push({ level, message, ...fields }),
       onError: (error) => void errors.push(error.message),
@@ -74,10 +75,10 @@ describe.each(BROKERS)("on %s", (name) => {
 
     const [dead] = await deadIn(invoices);
     expect(dead.key).toBe("south");
-    expect(dead.error).toContain('another key holds its id "inv-1"');
-    expect(dead.error).not.toContain("north");
+    expect(dead.failure.message).toContain('another key holds its id "inv-1"');
+    expect(dead.failure.message).not.toContain("north");
     expect(await until(alerts, 1)).toEqual(["south"]);
-    expect(errors).toEqual([dead.error]);
+    expect(errors).toEqual([dead.failure.message]);
     expect(ran).toEqual([]);
 
     await jobs.redrive(invoices, { ids: [dead.id] });
@@ -103,7 +104,9 @@ describe.each(BROKERS)("on %s", (name) => {
     const id = `digest@${at.toISOString().replace(".000Z", "Z")}`;
     await jobs.enqueue(digests, "north", { ...NORTH, id });
     await jobs.schedules.set(every("digest", "1d", digests, "x".repeat(length), { key: "south", start: at }));
-    expect(await deadIn(digests)).toMatchObject([{ key: "south", error: expect.stringContaining(id) }]);
+    expect(await deadIn(digests)).toMatchObject([
+      { key: "south", failure: { message: expect.stringContaining(id) } },
+    ]);
     expect(await jobs.find(digests, id)).toMatchObject({ state: "delayed", key: "north" });
   });
 
@@ -127,7 +130,7 @@ describe.each(BROKERS)("on %s", (name) => {
     const { jobs, deadIn } = await start(pages);
     await jobs.enqueue(pages, 1, { id: "sync" });
     expect(await deadIn(pages)).toMatchObject([
-      { error: expect.stringContaining("cannot enqueue its own id") },
+      { failure: { message: expect.stringContaining("cannot enqueue its own id") } },
     ]);
   });
 

@@ -154,8 +154,12 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     );
 
   const facts: Record<string, boolean> = {
-    "A call fails only if it loses a reply": calls.every(
-      ({ error, caller }) => !error || history.calls.some((one) => one.losesReply && one.caller === caller),
+    "A call fails only if it loses a reply, or could hit another customer's job": calls.every(
+      (call) =>
+        !call.error ||
+        history.calls.some((one) => one.losesReply && one.caller === call.caller) ||
+        (call.error.startsWith("IdTakenError") &&
+          jobs.some((job) => !isOwn(call, job) && job.enqueue.begin < call.end)),
     ),
     "21: a due job starts": all.every(({ left }) => !left?.startsWith("stalled")),
     "21: a duplicate adds no job": all.every((job) => jobs.includes(job) || !(job.attempts[0] || job.left)),
