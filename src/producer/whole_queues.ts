@@ -7,6 +7,7 @@ import * as v from "valibot";
 import type { RawBody } from "../broker.ts";
 import { decodeBody } from "../define/body.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
+import type { JsonBody } from "../define/queue.ts";
 import { describeThrown, InvalidOptionError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { ID } from "../job/enqueue/new_jobs.ts";
@@ -38,8 +39,11 @@ export interface PeekQuery {
 }
 
 export interface JobPage<Body, Details = JobDetails> {
-  /** Each `body` is as it was enqueued. If it cannot be read, it is undefined, and `malformed` says why. */
-  readonly jobs: readonly (Omit<Details, "body"> & { readonly body: Body; readonly malformed?: string })[];
+  /** Each `body` is as JSON has left it. If it cannot be read, it is undefined, and `malformed` says why. */
+  readonly jobs: readonly (Omit<Details, "body"> & {
+    readonly body: JsonBody<Body>;
+    readonly malformed?: string;
+  })[];
   /** Set if more jobs may follow. */
   readonly cursor?: string;
 }
@@ -66,11 +70,11 @@ export async function peekPage<Body>(
   const { state, ...query } = validate(PEEK, given, purpose);
   assertSet(given, "key", purpose);
   const page = await pageOfJobs(target, JOB_STATES[state], { ...query, withBodies: true });
-  const read = (body: RawBody): { readonly body: Body; readonly malformed?: string } => {
+  const read = (body: RawBody): { readonly body: JsonBody<Body>; readonly malformed?: string } => {
     try {
-      return { body: decodeBody(queue.codec, body) as Body };
+      return { body: decodeBody(queue.codec, body) as JsonBody<Body> };
     } catch (error) {
-      return { body: undefined as Body, malformed: describeThrown(error) };
+      return { body: undefined as JsonBody<Body>, malformed: describeThrown(error) };
     }
   };
   return { ...page, jobs: page.jobs.map((job) => ({ ...detailsOf(queue.name, job), ...read(job.body) })) };
