@@ -213,7 +213,7 @@ function explained(
   if (/^(?:WRONGPASS|unauthorized)/i.test(text)) return refusedToken(tokenVariable);
   if (text.startsWith("NOAUTH")) {
     const why =
-      "serves a Redis that asks for a password; set it there (for redis-http: redis://:PASSWORD@host)";
+      "serves a Redis that asks for a password; set it there (for redis-http: redis://:PASSWORD@HOST)";
     return new RequestFailure(why, "refused");
   }
   if (text.startsWith("CROSSSLOT")) {
