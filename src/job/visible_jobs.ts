@@ -4,7 +4,9 @@
  * @module
  */
 import { type BrokerQueue, type Delivery, type JobState, MOST_SIGNALS_LENGTH } from "../broker.ts";
-import { ALL_STATES } from "../port/states.ts";
+import { IdTakenError } from "../errors.ts";
+import { shownId } from "../names.ts";
+import { ALL_STATES, NOT_DONE } from "../port/states.ts";
 
 export type IsVisible = (job: Pick<Delivery, "headers" | "key">) => boolean;
 
@@ -15,16 +17,32 @@ export type IsVisible = (job: Pick<Delivery, "headers" | "key">) => boolean;
 export function withVisibleJobs(given: BrokerQueue, isVisible: IsVisible): BrokerQueue {
   if (given.find === undefined) return given;
   const queue = given as Required<BrokerQueue>;
-  const stateOf = async (id: string, states?: readonly JobState[]): Promise<JobState | undefined> => {
-    const job = await queue.find(id, states);
-    return job && isVisible(job) ? job.state : undefined;
-  };
   const find: typeof queue.find = async (id, states, options) => {
     const job = await queue.find(id, states, options);
     if (job === undefined || isVisible(job)) return job;
     // The caller's own job may have had this id before.
     const others = (states ?? ALL_STATES).filter((state) => state !== job.state);
     return others.length === 0 ? undefined : find(id, others, options);
+  };
+  const hasHidden = async (id: string, state: JobState): Promise<boolean> => {
+    const oldest = await queue.find(id, [state]);
+    const job = oldest && isVisible(oldest) ? await queue.find(id, [state], { newestFirst: true }) : oldest;
+    return job !== undefined && !isVisible(job);
+  };
+  /** Writes if the visible job is in one of these states. Otherwise returns its state. */
+  const change = async (
+    id: string,
+    states: readonly JobState[],
+    write: () => Promise<JobState | undefined>,
+  ): Promise<JobState | undefined> => {
+    const job = await find(id);
+    if (job === undefined || !states.includes(job.state)) return job?.state;
+    // If the visible job ends before the write arrives, the broker takes the next one with this id.
+    if (!(await Promise.all(NOT_DONE.map((state) => hasHidden(id, state)))).includes(true)) return write();
+    const what = `Cannot change job ${JSON.stringify(shownId(id))} of queue ${queue.name}`;
+    const why =
+      "a job of another key has this id too. Use bulk with the filter key, and put the key into new ids";
+    throw new IdTakenError(`${what}: ${why}`, queue.name, [shownId(id)]);
   };
   const groups: typeof queue.groups = async (query) =>
     (await queue.groups(query)).filter(({ whenDone }) => !("id" in query) || isVisible(whenDone.job));
@@ -33,16 +51,10 @@ export function withVisibleJobs(given: BrokerQueue, isVisible: IsVisible): Broke
     groups,
     // Of the jobs with one id, only some may be visible.
     cancelsAll: false,
-    async cancel(id) {
-      const state = await stateOf(id);
-      return state === undefined || state === "done" ? state : queue.cancel(id);
-    },
-    async runNow(id, ifDueAt) {
-      const state = await stateOf(id);
-      return state === "delayed" || state === "dead" ? queue.runNow(id, ifDueAt) : state;
-    },
-    forget: async (id) => (await stateOf(id, ["done"])) !== undefined && queue.forget(id),
-    deleteDead: async (id) => (await stateOf(id, ["dead"])) !== undefined && queue.deleteDead(id),
+    cancel: (id) => change(id, NOT_DONE, () => queue.cancel(id)),
+    runNow: (id, ifDueAt) => change(id, ["delayed", "dead"], () => queue.runNow(id, ifDueAt)),
+    forget: async (id) => (await find(id, ["done"])) !== undefined && queue.forget(id),
+    deleteDead: async (id) => !(await hasHidden(id, "dead")) && queue.deleteDead(id),
     async signal(id, name, value, ...rest) {
       const job = await queue.find(id);
       if (job === undefined) {
@@ -52,7 +64,7 @@ export function withVisibleJobs(given: BrokerQueue, isVisible: IsVisible): Broke
       if (!isVisible(job)) return "unknown";
       return job.state === "done" ? "ended" : queue.signal(id, name, value, ...rest);
     },
-    changeGroup: async (change) => (await groups({ id: change.id })).length > 0 && queue.changeGroup(change),
+    changeGroup: async (edit) => (await groups({ id: edit.id })).length > 0 && queue.changeGroup(edit),
   };
   // A proxy of the queue itself could not replace the methods of a frozen one.
   return new Proxy(Object.create(queue) as BrokerQueue, {

@@ -193,15 +193,21 @@ describe.each([
     expect(sent).toEqual(["north's"]);
   });
 
-  test("a customer still finds its dead letter when the id has passed to another, and spares that job", async () => {
+  test("if two customers have a job with one id, each finds its own, and changes it only by key", async () => {
     const mails = named({ dedupeWindow: 0 }).handle((job) => job.deadLetter("Bounced"));
     const { north, south, drain } = app(mails);
     await north.enqueue(mails, "north's", { id: "1", unique: "untilStarted" });
     await drain();
     await south.enqueue(mails, "south's", { id: "1", unique: "untilStarted", delay: "1h" });
     expect(await north.find(mails, "1")).toMatchObject({ state: "dead", key: "north" });
-    for (const name of ["runNow", "cancel", "delete"]) await north[name](mails, "1");
+    for (const name of ["runNow", "cancel", "delete"]) {
+      expect(await failureOf(north[name](mails, "1"))).toBeInstanceOf(IdTakenError);
+      expect(await failureOf(south[name](mails, "1"))).toBeInstanceOf(IdTakenError);
+    }
     expect(await south.find(mails, "1")).toMatchObject({ state: "delayed", key: "south" });
+    await south.bulk("cancel", { key: "south" });
+    expect(await south.find(mails, "1")).toBeUndefined();
+    expect(await north.find(mails, "1")).toMatchObject({ state: "dead", key: "north" });
   });
 
   test("a wait for a result gets none from the id's next customer", async () => {

@@ -24,7 +24,7 @@ export const ERRORS = {
   "unknown-partition": [404, "no partition matches the name or key in the path"],
   "no-dead-letter": [404, "none of the `ids` is a dead letter"],
   "wrong-method": [405, "the path does not support the method. `allow` lists the supported methods"],
-  "id-taken": [409, "a job of another key holds the id, so the job was not stored"],
+  "id-taken": [409, "a job of another key has the id, so the job was not stored or changed"],
   "job-done": [409, "the job is done, so it cannot be cancelled or started"],
   "job-failed": [409, "the job has no result, because it is a dead letter. `failure` says why"],
   "job-cancelled": [409, "the run has no result, because it was cancelled"],

@@ -200,7 +200,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     description:
       "A workflow's run is not deleted. A worker undoes its steps, and the run stays as cancelled.",
     responses: { 200: response.CHANGED_JOB },
-    errors: ["job-done", "not-supported", "run-refused"],
+    errors: ["job-done", "not-supported", "run-refused", "id-taken"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/run-now": {
     id: "runJobNow",
@@ -208,7 +208,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Makes a delayed job or a dead letter ready",
     description: "For the run of a workflow, this ends its sleeps and backoffs.",
     responses: { 200: response.CHANGED_JOB },
-    errors: ["job-done", "not-supported", "run-refused"],
+    errors: ["job-done", "not-supported", "run-refused", "id-taken"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/pause": {
     id: "pauseRun",
@@ -262,7 +262,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     description: "With `state=dead`, it deletes only the id's oldest dead letter, and spares newer jobs.",
     parameters: DELETE_PARAMETERS,
     responses: { 200: response.DELETED_JOB },
-    errors: ["not-supported"],
+    errors: ["not-supported", "id-taken"],
   },
   "GET /v1/queues/{queue}/jobs/{id}/journal": {
     id: "getJournal",

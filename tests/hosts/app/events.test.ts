@@ -50,7 +50,7 @@ test("the listener hears of dead letters whose handler threw nothing", async () 
   const strict = queue("strict", { body: v.string() }).handle(() => {});
   const jobs = create({ queues: [hangs, strict], abortWaitMs: 10, log, on });
   await jobs.enqueue(hangs, 1, { id: "timeout" });
-  await jobs.enqueue(queue("strict"), 1, { id: "schema" });
+  await jobs.enqueue(queue("strict", { codec: "text" }), "1", { id: "schema" });
   await jobs.drain();
   expect(ids.sort()).toEqual(["schema", "timeout"]);
 });
