@@ -8,7 +8,7 @@ import { InvalidOptionError } from "../errors.ts";
 import { isRecord } from "../util/validate.ts";
 import type { Job } from "./job.ts";
 import { boundedJson, whyNotJson } from "./json.ts";
-import { lossesOf } from "./json_losses.ts";
+import { isSealed, lossesOf } from "./json_losses.ts";
 import { hasRegisteredClasses, registeredNameOf } from "./value_classes.ts";
 import { decodeValue, type ValueUse } from "./values.ts";
 
@@ -72,9 +72,7 @@ function sealedClassIn(value: unknown, json: string | undefined): string | undef
   if (!json?.includes("{}")) return undefined;
   let found: string | undefined;
   JSON.stringify(value, (_, part: unknown) => {
-    const prototype = isRecord(part) && Object.keys(part).length === 0 && Object.getPrototypeOf(part);
-    const isSealed = prototype && Object.getPrototypeOf(prototype) && Reflect.ownKeys(prototype).length > 1;
-    if (isSealed) found ??= prototype.constructor.name;
+    if (isRecord(part) && isSealed(part)) found ??= part.constructor.name;
     return part;
   });
   return found;
