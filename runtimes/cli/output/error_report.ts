@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isEddyError, noError } from "../../../src/errors.ts";
+import { isEddyError, messageOf } from "../../../src/errors.ts";
 import { type Context, FAILED, MISUSED } from "../command.ts";
 import { CommandError, UsageError } from "../input/flags.ts";
 import { StoppedError } from "../process/stop_signal.ts";
@@ -42,7 +42,7 @@ export function linesOf(error: unknown): string[] {
   }
   if (error instanceof UsageError) return [error.message];
   if (error instanceof CommandError) return [error.message, ...stackOf(error.cause)];
-  if (!(error instanceof Error)) return [`Failed: ${noError(error)}`];
+  if (!(error instanceof Error)) return [`Failed: ${messageOf(error)}`];
   // Deno's message names the file, variable or host.
   if (error.name === "NotCapable") {
     return [`Missing permission: ${error.message.replace(RUN_AGAIN, " ($1)")}`];

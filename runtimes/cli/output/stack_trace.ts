@@ -4,6 +4,7 @@
  * @module
  */
 
+import { withoutSecrets } from "../../../src/error_secrets.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { ownPath } from "../module_path.ts";
 
@@ -49,6 +50,7 @@ function placesIn(error: Error): string[] {
   return stack
     .slice(message < 0 ? 0 : message + String(error.message).length)
     .split("\n")
+    .map(withoutSecrets)
     .flatMap((line) => /^\s*at (?:.* \()?(?:async )?(\S.*:\d+:\d+)\)?$/.exec(line)?.[1] ?? [])
     .filter((place) => !place.startsWith("node:"))
     .slice(0, PLACES);

@@ -331,7 +331,7 @@ test.each(["failed", "ended"])("a chat that has %s says so", async (end) => {
   await page.chat.resumeStream();
   expect(page.chat.status).toBe("error");
   await page.say("two");
-  expect(page.chat.error?.message).toContain(end === "failed" ? "Broken options" : "The chat has ended");
+  expect(page.chat.error?.message).toContain(end === "failed" ? "The job has failed" : "The chat has ended");
 });
 
 test("a schema that would strip the history is refused", async () => {
