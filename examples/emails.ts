@@ -13,7 +13,7 @@ export const emails = queue("emails", { body: Email }).handle(
     await send(job.body.to, job.body.subject, job.signal);
     job.log.info("E-mail sent");
   },
-  { concurrency: 4, maxAttempts: 40 }, // Retries for over an hour.
+  { concurrency: 4 },
 );
 
 /** Replace this with a call to your mail service. */

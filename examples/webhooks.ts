@@ -28,7 +28,7 @@ export interface WebhookOptions {
   readonly secret: string;
   /** Delays before a payload is posted again. Default: 1 s, doubling to an hour, with full jitter. */
   readonly backoff?: BackoffOptions;
-  /** The most times that a payload is posted. Default 100, which takes over a day. */
+  /** The most times that a payload is posted. Default 40, which takes over a day. */
   readonly maxAttempts?: number;
 }
 
@@ -70,7 +70,7 @@ export function deliverWebhooks(options: WebhookOptions): Jobs {
     queues: [
       webhooks.handle(deliver, {
         concurrency: 8,
-        maxAttempts: options.maxAttempts ?? 100,
+        maxAttempts: options.maxAttempts ?? 40,
         timeout: "20s",
         backoff: options.backoff ?? { max: "1h" },
       }),

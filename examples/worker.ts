@@ -7,7 +7,7 @@ const Email = v.object({ to: v.pipe(v.string(), v.email()), subject: v.string() 
 
 const emails = queue("emails", { body: Email }).handle(
   (job) => job.log.info("E-mail sent"), // Send job.body here. If this throws, the job is retried.
-  { concurrency: 4, maxAttempts: 40 }, // Retries for over an hour.
+  { concurrency: 4 },
 );
 
 export const jobs = createJobs({ queues: [emails] }); // EDDY_BROKER chooses the broker.

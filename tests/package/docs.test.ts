@@ -92,6 +92,7 @@ function start(cwd: string, command: string[]) {
       ...process.env,
       PATH: `${join(ROOT, "node_modules/.bin")}:${cwd}/node_modules/.bin:${process.env.PATH}`,
       NO_COLOR: "1",
+      EDDY_TOKEN: "dev",
     },
     stdio: ["ignore", "pipe", "pipe"],
   });

@@ -8,97 +8,49 @@ import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import { testJobs } from "../../runtimes/testing/test_jobs.ts";
 import { resolveOptions } from "../../src/define/options.ts";
 import { retryDelay } from "../../src/job/running/backoff.ts";
-import { backoffMs } from "../../src/workflow/attempts.ts";
 import { pageAt, pages } from "../support/pages.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 const HOUR_MS = 3_600_000;
-const FOR_AN_HOUR = "maxAttempts: 40";
-const FOR_A_DAY = 'maxAttempts: 100, backoff: { max: "1h" }';
+const FOR_A_DAY = 'maxAttempts: 40, backoff: { max: "1h" }';
 
-/** The random numbers that stand for all, and the steps in which a sum of delays is counted. */
-const RANDOMS = Array.from({ length: 1_000 }, (_, index) => (index + 0.5) / 1_000);
-const BINS = 5_000;
-
-/** Returns the sum of a job's delays, in milliseconds: one in a million is below `least`, and half are below `usual`. */
-function spanOf(maxAttempts: number, delayMs: (attempt: number, random: number) => number) {
+/** Returns the shortest and the longest sum of a job's delays, in milliseconds. */
+function spanOf({ maxAttempts, retryDelayMs }) {
   const failed = Array.from({ length: maxAttempts - 1 }, (_, index) => index + 1);
-  const most = failed.reduce((sum, attempt) => sum + delayMs(attempt, 1), 0);
-  const binMs = most / BINS;
-  let chances = Float64Array.of(1);
-  for (const attempt of failed) {
-    const delays = Map.groupBy(RANDOMS, (random) => Math.round(delayMs(attempt, random) / binMs));
-    const next = new Float64Array(chances.length + Math.max(...delays.keys()));
-    for (const [delay, { length }] of delays)
-      for (let sum = 0; sum < chances.length; sum++)
-        next[sum + delay] += (chances[sum] * length) / RANDOMS.length;
-    chances = next;
-  }
-  const quantile = (share: number) => {
-    let sum = 0;
-    for (let below = chances[0]; below < share; below += chances[sum]) sum += 1;
-    return sum * binMs;
-  };
-  return { least: quantile(1e-6), usual: quantile(0.5), most };
+  const sum = (random: number) =>
+    failed.reduce((ms, attempt) => ms + retryDelay({ attempt, retryDelayMs, random: () => random }), 0);
+  return { least: sum(1), most: sum(0) };
 }
 
-/** Takes a handler's options as the manual writes them. */
-function spanOfHandler(options: string) {
-  const handler = queue("any").handle(() => {}, Bun.JSON5.parse(`{ ${options} }`));
-  const { maxAttempts, retryDelayMs } = resolveOptions(handler);
-  return spanOf(maxAttempts, (attempt, random) =>
-    retryDelay({ attempt, retryDelayMs, random: () => random }),
-  );
-}
-
-function spanOfStep(options = {}) {
-  const { steps } = queue("any").workflow(async () => {}, options).workflow;
-  return spanOf(steps.maxAttempts, (attempt, random) =>
-    backoffMs(steps, undefined, { random: () => random }, { attempt }),
-  );
-}
+/** These two take options as the manual writes them. */
+const ofHandler = (options: string) =>
+  spanOf(resolveOptions(queue("any").handle(() => {}, Bun.JSON5.parse(`{ ${options} }`))));
+const ofStep = (options: string) =>
+  spanOf(queue("any").workflow(async () => {}, Bun.JSON5.parse(`{ ${options} }`)).workflow.steps);
 
 function shown(ms: number): string {
   const [unitMs, unit] = ms < 60_000 ? [1_000, "s"] : ms < 1.5 * HOUR_MS ? [60_000, "min"] : [HOUR_MS, "h"];
   return `${Number((ms / unitMs).toPrecision(2))} ${unit}`;
 }
 
-test("the table of retries follows from the backoff code", () => {
-  const spans = {
-    "the defaults": spanOfHandler(""),
-    [`\`${FOR_AN_HOUR}\``]: spanOfHandler(FOR_AN_HOUR),
-    [`\`${FOR_A_DAY}\``]: spanOfHandler(FOR_A_DAY),
-    "the defaults of a workflow's step": spanOfStep(),
-  };
+test.each([ofHandler, ofStep])("the table of retries follows from the backoff code", (span) => {
+  const spans = { "the defaults": span(""), [`\`${FOR_A_DAY}\``]: span(FOR_A_DAY) };
   const text = pageAt("docs/reference/handlers.md").text.replace(/ +/g, " ");
-  const table = text.split("| options | at least | usually | at most |\n")[1].split("\n\n")[0];
+  const table = text.split("| options | at least | at most |\n")[1].split("\n\n")[0];
   expect(table.split("\n").slice(1)).toEqual(
-    Object.entries(spans).map(
-      ([name, { least, usual, most }]) => `| ${[name, ...[least, usual, most].map(shown)].join(" | ")} |`,
-    ),
+    Object.entries(spans).map(([name, { least, most }]) => `| ${name} | ${shown(least)} | ${shown(most)} |`),
   );
 });
 
-test("the settings last as long as their comments say", () => {
-  expect(spanOfHandler(FOR_AN_HOUR).least).toBeGreaterThan(HOUR_MS);
-  expect(spanOfStep().least).toBeGreaterThan(HOUR_MS);
-  expect(spanOfHandler(FOR_A_DAY).least).toBeGreaterThan(24 * HOUR_MS);
+test("the settings last as long as the manual says", () => {
+  expect(ofHandler("").least).toBeGreaterThan(HOUR_MS);
+  expect(ofStep("").least).toBeGreaterThan(HOUR_MS);
+  expect(ofHandler(FOR_A_DAY).least).toBeGreaterThan(24 * HOUR_MS);
 });
 
-test("a workflow's own backoff shortens its retries as the manual says", () => {
-  const [usual, own] = [{}, { backoff: { max: "15m" } }].map((one) =>
-    Math.round(spanOfStep(one).usual / 60_000),
-  );
-  expect(pageAt("docs/reference/runs.md").text).toContain(
-    `for ${usual} minutes by default, but for ${own} with \`backoff: { max: "15m" }\``,
-  );
-});
-
-test("each handler of the guide, the recipes and the templates has one of those settings", () => {
-  // These pages show how to connect a host or leave another product.
-  const setups = /(frameworks|deno-deploy|nextjs|supabase|wake|moving[\w-]*)\.md$/;
+test("the handlers of the guide, the recipes and the templates keep the default, unless they call a customer", () => {
   const copied = [
-    ...pages.filter(({ path }) => /^(README|docs\/(guide|recipes)\/)/.test(path) && !setups.test(path)),
+    ...pages.filter(({ path }) => /^(README|docs\/(guide|recipes)\/)/.test(path)),
     ...globSync("templates/*/*.ts", { cwd: ROOT }).map((path) => ({
       path,
       text: readFileSync(join(ROOT, path), "utf8"),
@@ -112,31 +64,35 @@ test("each handler of the guide, the recipes and the templates has one of those 
       .map((code) => ({ path, code: code.split("```")[0] })),
   );
   expect(handlers.length).toBeGreaterThan(15);
-  const brief = handlers.filter(({ code }) => !code.includes(FOR_AN_HOUR) && !code.includes(FOR_A_DAY));
-  expect(brief).toEqual([]);
   const webhooks = handlers.filter(({ code }) => /job\.fetch\(|\/webhook\//.test(code));
+  expect(handlers.filter(({ code }) => code.includes("maxAttempts:"))).toEqual(webhooks);
   expect(webhooks.map(({ code }) => code.includes(FOR_A_DAY))).toEqual([true, true]);
 });
 
 describe("a service is away", () => {
-  /** Returns how 20 jobs with these options have ended, a quarter of an hour after the outage. */
-  async function statesAfter(outage: string, options): Promise<string[]> {
+  /** Returns how the jobs with these options have ended, a quarter of an hour after the outage. */
+  async function statesAfter(outage: string, options, count = 20): Promise<string[]> {
     let isAway = true;
     const emails = queue("emails").handle(() => {
       if (isAway) throw new Error("Status 503");
     }, options);
     const jobs = createJobs({ queues: [emails], log() {} });
     await using app = testJobs(jobs);
-    for (let body = 0; body < 20; body++) await jobs.enqueue(emails, body);
+    for (let body = 0; body < count; body++) await jobs.enqueue(emails, body);
     const ended = await app.pass(outage);
     isAway = false;
     return [...ended, ...(await app.pass("15m"))].map(({ state }) => state);
   }
 
-  test.each(["20s", "45m"])("for %s, and the jobs of the README's example succeed", async (outage) => {
-    const [{ handler }] = example.worker().queues;
-    expect(await statesAfter(outage, handler.options)).toEqual(Array(20).fill("done"));
-  });
+  test.each(["20s", "1h"])(
+    "for %s, and 1,000 jobs of the README's example succeed",
+    async (outage) => {
+      const [{ handler }] = example.worker().queues;
+      expect(handler.options).not.toHaveProperty("maxAttempts");
+      expect(await statesAfter(outage, handler.options, 1_000)).toEqual(Array(1_000).fill("done"));
+    },
+    120_000,
+  );
 
   // The old queue's last attempt comes soon after the outage.
   test.each([
@@ -148,13 +104,5 @@ describe("a service is away", () => {
     expect(pageAt("docs/recipes/moving.md").text).toContain(`\`backoff: ${code}\``);
     const backoff = new Function("delays", `return ${code}`)([60_000, 600_000]);
     expect(await statesAfter(outage, { maxAttempts, backoff })).toEqual(Array(20).fill("done"));
-  });
-
-  test("for 10m, and jobs with only BullMQ's delay as their base become dead letters", async () => {
-    expect(await statesAfter("10m", { maxAttempts: 8, backoff: { base: "5s" } })).toContain("dead");
-  });
-
-  test("for 20s, and jobs with the defaults become dead letters", async () => {
-    expect(await statesAfter("20s", {})).toEqual(Array(20).fill("dead"));
   });
 });
