@@ -64,9 +64,10 @@ export async function stopAtEachWrite(
     if (error && (!dies || name === "move")) await send();
     const ran = [...early, ...(await runAll(world, name.startsWith("follow-ups")))];
     if (error && dies) await repair?.(world);
-    const stuck = (await world.command("KEYS", "*")).filter((key) =>
-      /:(id:|holder:|members:|waiting$)/.test(key),
-    );
+    // In `afterStop`, an earlier release may end a job. That leaves the key of its id, which no longer counts.
+    const isStuck = (key: string) =>
+      /:(id:|members:|waiting$)/.test(key) || (!afterStop && /:holder:/.test(key));
+    const stuck = (await world.command("KEYS", "*")).filter(isStuck);
     return { writes, ran, stuck, isAnswered: !(error && dies), isNoted: world.hasRuns };
   }
 

@@ -6,7 +6,6 @@
 
 import type { QueueRef } from "../../define/enqueue_options.ts";
 import type { BulkAction, BulkPage, BulkResult } from "../../job/list/types.ts";
-import { assertPauseTime } from "../../job/paused_keys/pause_time.ts";
 import type { ClearOptions, QueueCounts, RedriveOptions } from "../../producer/queue_control.ts";
 import type { Redriven } from "../../producer/redrive.ts";
 import type { BulkOptions, RunQuery } from "../../producer/run_queries.ts";
@@ -78,10 +77,7 @@ export function queueClient(ask: Ask, pathOf: (queue: AnyQueue) => string): Queu
     redrive: async (queue, options = {}) => ask(`${pathOf(queue)}/redrive`, "redriven", exact(options)),
     clear: (queue, { state, ...rest }) =>
       field(queue, "clear", "cleared", { ...rest, states: [state].flat().map(stateOf) }),
-    async pauseQueue(queue, options = {}) {
-      assertPauseTime(options, "to pause a queue");
-      await field(queue, "pause", "paused", options);
-    },
+    pauseQueue: async (queue, options = {}) => void (await field(queue, "pause", "paused", exact(options))),
     resumeQueue: async (queue) => void (await field(queue, "resume", "paused", {})),
     schedules: {
       set: async ({ queue, name, job, ...rest }) =>
@@ -99,7 +95,7 @@ function stateOf(state: string): string {
   return state === "running" ? "held" : state === "failed" ? "dead" : state;
 }
 
-/** Returns a filter for a request. A field that is undefined by mistake would select more jobs. */
+/** Returns the fields of a request. One that is undefined by mistake would select more, or pause for ever. */
 function exact(filter: object): object {
   const fields = Object.entries(filter).map(([name, value]) => {
     if (value === undefined) throw new TypeError(`Invalid ${name}: it is undefined`);

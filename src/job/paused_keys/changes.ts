@@ -9,9 +9,8 @@ import type { PauseKeyOptions } from "../../define/job.ts";
 import { BrokerError, NotSupportedError, TooLargeError } from "../../errors.ts";
 import { shownId, storedId } from "../../names.ts";
 import { inMilliseconds } from "../../util/duration.ts";
-import { options, validate, validateValue, whole } from "../../util/validate.ts";
+import { invalid, options, validate, validateValue, whole } from "../../util/validate.ts";
 import { ID } from "../enqueue/new_jobs.ts";
-import { assertPauseTime } from "./pause_time.ts";
 import { ENDLESS, type PauseStore, type Pauses, readPauses, writePauses } from "./store.ts";
 
 export interface PausedKey {
@@ -50,8 +49,11 @@ const PAUSE = options({ forMs: FOR_MS });
 
 /** Returns how long the pause of a key or a queue lasts, in milliseconds. Undefined if it has no end. */
 export function pauseMsOf(given: PauseKeyOptions, purpose: string): number | undefined {
-  assertPauseTime(given, purpose);
-  return validate(PAUSE, inMilliseconds(given, { for: "forMs" }, purpose), purpose).forMs;
+  const { forMs } = validate(PAUSE, inMilliseconds(given, { for: "forMs" }, purpose), purpose);
+  const name = ["for", "forMs"].find((one) => one in given);
+  if (forMs !== undefined || name === undefined) return forMs;
+  // Otherwise a missing Retry-After header would pause for ever.
+  throw invalid(name, undefined, purpose, "it is undefined. Set it, or leave it out to pause until a resume");
 }
 
 /** Pauses a key. A pause that ends later stays. */

@@ -388,8 +388,8 @@ test("what cannot work is refused", async () => {
 test.each(["for", "forMs"])("every pause refuses %s: undefined, which would never end", async (name) => {
   const unset = { [name]: undefined };
   const s = new Setup();
-  await expect(s.producer.pauseKey(calls, "a", unset)).rejects.toThrow(`Invalid ${name} to pause a key`);
-  await expect(s.producer.pauseQueue(calls, unset)).rejects.toThrow(`Invalid ${name} to pause queue`);
+  await expect(s.producer.pauseKey(calls, "a", unset)).rejects.toThrow(`Missing ${name} to pause a key`);
+  await expect(s.producer.pauseQueue(calls, unset)).rejects.toThrow(`Missing ${name} to pause queue`);
   const client = createClient({ url: "http://127.0.0.1", fetch: () => Promise.reject(new Error("sent")) });
   await expect(client.pauseQueue(calls, unset)).rejects.toThrow("it is undefined");
 
