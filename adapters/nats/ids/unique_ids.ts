@@ -6,7 +6,7 @@
  * its claim shows in the record. A producer that dies between its steps causes an extra job at most.
  *
  * A job that loses that race to another key's job is cancelled. Its record says why, so that a repeat of its
- * request gets the same answer.
+ * request gets the same answer. Until the race is decided, lookups do not see a job with a key.
  *
  * A note drops dead letters. A redrive lists its job again before the copy, and anyone may repeat both.
  *
@@ -26,6 +26,9 @@ import type { Holder } from "./holders.ts";
 
 /** The first token of a note's key. */
 export const UNIQUE = "unique";
+
+/** A job that is still not listed after this many milliseconds has lost its producer, and will run. */
+const MAX_LISTING_MS = 60_000;
 
 interface ListedJob extends Holder {
   readonly uid: string;
@@ -65,17 +68,19 @@ export class UniqueIds {
       ({ job }) => job.id,
     );
     const sifting = [...byId].map(async ([id, own]) => {
-      const [listed, keptOutBy] = await Promise.all([
+      const [listed, earlier] = await Promise.all([
         this.#note(api, id),
-        Promise.all(own.map((one) => this.#keptOutBy(api, one))),
+        Promise.all(own.map((one) => this.#earlierRecord(api, one))),
       ]);
       const mayYield = own.some(({ job }) => job.unique === "untilStarted" || job.key !== undefined);
       const unfinished = mayYield ? await this.#unfinished(api, id, listed) : [];
       const waiting = unfinished.map(({ value }) => value).filter(isWaiting);
       let chosen: Job | undefined;
       for (const [at, one] of own.entries()) {
-        const isRepeat = listed.some(({ uid }) => uid === one.uid);
-        const holder = keptOutBy[at] ?? holderAmong(chosen ? [chosen.job] : isRepeat ? [] : waiting, one.job);
+        const record = earlier[at];
+        const isRepeat = listed.some(({ uid }) => uid === one.uid) || (record && isWaiting(record));
+        const rivals = chosen ? [chosen.job] : isRepeat ? [] : waiting;
+        const holder = record?.keptOutBy ? { key: record.keptOutBy } : holderAmong(rivals, one.job);
         outlooks.set(one, holder ?? (listed.length === 0 ? "first" : "next"));
         if (holder !== undefined) continue;
         if (chosen !== undefined) outlooks.set(chosen, "replaced");
@@ -104,6 +109,24 @@ export class UniqueIds {
   /** Returns the records of an id's jobs that wait or run. */
   async jobsOf(api: JetStreamApi, id: string): Promise<JobEntry[]> {
     return this.#unfinished(api, id, await this.#note(api, id));
+  }
+
+  /**
+   * Leaves out the jobs of one id that another key may still keep out. Returns undefined if one of those has
+   * changed meanwhile, so that the caller reads them again.
+   */
+  async withoutUndecided(api: JetStreamApi, entries: readonly JobEntry[]): Promise<JobEntry[] | undefined> {
+    const fresh = entries.filter(
+      ({ value }) => value.unique && value.key && isWaiting(value) && !value.holder,
+    );
+    const listed = fresh[0] ? await this.#note(api, fresh[0].value.id) : [];
+    const undecided = new Set<JobEntry>();
+    for (const entry of fresh.filter(({ value }) => !listed.some(({ uid }) => uid === value.uid))) {
+      const later = await this.#queue.store.read(api, entry.key);
+      if (later?.revision !== entry.revision) return undefined;
+      if (later.storedAt + MAX_LISTING_MS > (await this.#queue.serverNow(api))) undecided.add(entry);
+    }
+    return entries.filter((entry) => !undecided.has(entry));
   }
 
   /** True if a later job with this one's id waits. An earlier one may wait too, until it is replaced. */
@@ -157,12 +180,10 @@ export class UniqueIds {
     await allEnded([...replacing, ...yielding]);
   }
 
-  /** Returns the job of another key to which an earlier copy of the request has yielded. */
-  async #keptOutBy(api: JetStreamApi, { job, uid }: NamedJob): Promise<Holder | undefined> {
+  /** Returns the record that an earlier copy of the request has written for a job with a key. */
+  async #earlierRecord(api: JetStreamApi, { job, uid }: NamedJob): Promise<JobRecord | undefined> {
     if (job.key === undefined) return undefined;
-    const key = (await this.#queue.store.read<JobRecord>(api, jobRecordKey({ ...job, uid })))?.value
-      .keptOutBy;
-    return key === undefined ? undefined : { key };
+    return (await this.#queue.store.read<JobRecord>(api, jobRecordKey({ ...job, uid })))?.value;
   }
 
   async #note(api: JetStreamApi, id: string): Promise<ListedJob[]> {

@@ -120,7 +120,8 @@ export class Lookup {
         (one) => one ?? [],
       );
     };
-    return this.#records.withoutRevived(api, read());
+    const entries = await this.#records.withoutRevived(api, read());
+    return (await this.#uniqueIds.withoutUndecided(api, entries)) ?? this.#entriesOf(api, id, states);
   }
 
   async #find(
@@ -246,7 +247,11 @@ export class Lookup {
     const entry = await store.update<JobRecord>(api, jobRecordKey(identity), (record) =>
       turn === undefined || isTracked(record) ? undefined : withMessage(record, identity),
     );
-    if (entry !== undefined && isTracked(entry.value)) return this.#tracked(api, entry);
+    if (entry !== undefined && isTracked(entry.value)) {
+      const decided = await this.#uniqueIds.withoutUndecided(api, [entry]);
+      if (decided === undefined) return this.#ofMessage(api, stored);
+      return decided[0] && this.#tracked(api, entry);
+    }
     const consumer = consumers.bySubject(stored.subject);
     const info = consumer && (await api.consumerInfo(consumer.stream, consumer.name));
     const isHeld = stored.sequence <= (info?.delivered.stream_seq ?? 0);

@@ -99,6 +99,30 @@ describe.each([
   });
 });
 
+test.each(["untilStarted", "latest"])(
+  "with %s, no lookup shows a job that is then refused",
+  async (unique) => {
+    const other = await nats.open(nats.name());
+    const shown = new Set();
+    let hasNorth = false;
+    const { result } = await interrupted(
+      { open: (name, _settings, options) => nats.open(name, options) },
+      other.name,
+      (own) => put(own, of("south", { unique })),
+      async (_, text) => {
+        // South has seen a free id, and is about to store its job.
+        if (!hasNorth && text.includes("HPUB eddy.jobs.")) {
+          await put(other, of("north", { unique }));
+          hasNorth = true;
+        }
+        if (hasNorth) shown.add((await other.find("x", undefined, { newestFirst: true }))?.key);
+      },
+    );
+    expect(result).toEqual([REFUSED]);
+    expect([...shown]).toEqual(["north"]);
+  },
+);
+
 test("ids and their keys outlast a restart and the sweep of their records, without a warning", async () => {
   const work = queue(nats.name()).handle(({ id }) => {
     if (id === "failed") throw new PermanentError("as planned");
