@@ -10,7 +10,7 @@ import { type BrokerQueue, type ClearedState, offers, type PeekedJob } from "../
 import { NotSupportedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { blockersOf, isBlocker } from "../job/paused_keys/blockers.ts";
-import { type PauseStore, readPauses } from "../job/paused_keys/store.ts";
+import { PAUSES, type PauseStore, readPauses } from "../job/paused_keys/store.ts";
 import { UNFINISHED } from "../port/states.ts";
 import { allEnded } from "../util/async.ts";
 import { counted } from "../util/counted.ts";
@@ -28,31 +28,36 @@ interface Deleted {
   readonly hidden: number;
 }
 
-/** Returns the number of deleted jobs. The queue must offer `clear`. */
-export async function clearAroundPauses(
-  { queue: given, platform }: ControlTarget,
+/** True if the broker's clear could treat a blocker wrongly. A worker may make one while a key is paused. */
+export async function mayMeetBlockers(
+  target: ControlTarget,
+  states: readonly ClearedState[],
+): Promise<boolean> {
+  if (states.includes("ready") === states.includes("delayed") || !offers(target.queue, "records"))
+    return false;
+  const store = storeOf(target);
+  // Most queues have no record of a pause or a blocker, which one call shows.
+  const query = { kind: "range", after: PAUSES.slice(0, -1), before: `${PAUSES}~` } as const;
+  if ((await store.queue.readRecords(query)).records.length === 0) return false;
+  return (await readPauses(store)).ends.size > 0 || (await blockersOf(store)).length > 0;
+}
+
+/** Takes the place of the broker's clear if `mayMeetBlockers`. Returns the number of deleted jobs. */
+export async function clearAroundBlockers(
+  target: ControlTarget,
   states: readonly ClearedState[],
 ): Promise<number> {
-  const queue = given as Queue;
-  const store: PauseStore = { queue, platform, send: (_, call) => call() };
-  const takesReady = states.includes("ready");
-  if (takesReady === states.includes("delayed") || !offers(given, "records") || !(await mayBlock(store)))
-    return queue.clear(states);
-
+  const queue = target.queue as Queue;
   // Ready jobs go first. Otherwise the next job of a key would become its blocker.
   const others = states.filter((state) => state !== "delayed");
   const cleared = others.length > 0 ? await queue.clear(others) : 0;
-  const { deleted, hidden } = await (takesReady ? deleteBlockers : deleteAllButBlockers)(queue, store);
+  const deleteRest = states.includes("ready") ? deleteBlockers : deleteAllButBlockers;
+  const { deleted, hidden } = await deleteRest(queue, storeOf(target));
   if (hidden === 0) return cleared + deleted;
   throw new NotSupportedError(
     `Deleted ${counted(cleared + deleted, "job")} of queue ${queue.name}, and left ${hidden}. While a key is ` +
       "paused, a clear cannot take a job that shares its id with an unfinished one. Repeat it when that has ended",
   );
-}
-
-/** True if the queue has blockers, or a worker may make one at any moment. */
-async function mayBlock(store: PauseStore): Promise<boolean> {
-  return (await readPauses(store)).ends.size > 0 || (await blockersOf(store)).length > 0;
 }
 
 async function deleteBlockers(queue: Queue, store: PauseStore): Promise<Deleted> {
@@ -107,4 +112,8 @@ async function deleteDelayed(queue: Queue, jobs: readonly PeekedJob[]): Promise<
 
 function isSame(job: PeekedJob, other: PeekedJob | undefined): boolean {
   return job.dueAt === other?.dueAt && job.enqueuedAt === other?.enqueuedAt && job.key === other.key;
+}
+
+function storeOf({ queue, platform }: ControlTarget): PauseStore {
+  return { queue: queue as Queue, platform, send: (_, call) => call() };
 }

@@ -11,7 +11,7 @@ import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { rescueSchedules } from "../schedules/adopt.ts";
 import { queuesOfChildren, unlistChildren } from "../workflow/list/cleared_children.ts";
 import { afterClear } from "../workflow/sweep.ts";
-import { clearAroundPauses } from "./clear_paused.ts";
+import { clearAroundBlockers, mayMeetBlockers } from "./clear_paused.ts";
 
 export interface QueueCounts {
   readonly ready: number;
@@ -79,10 +79,13 @@ export async function clearQueue(
   given: readonly (ClearedState | "failed")[],
 ): Promise<number> {
   const states = [...new Set(given.map((state) => JOB_STATES[state] as ClearedState))];
-  able(target, "clear");
-  await rescueSchedules(target.queue, target.platform, states);
+  const queue = able(target, "clear");
+  const [hasBlockers] = await Promise.all([
+    mayMeetBlockers(target, states),
+    rescueSchedules(target.queue, target.platform, states),
+  ]);
   const others = await queuesOfChildren(target, states);
-  const cleared = await clearAroundPauses(target, states);
+  const cleared = await (hasBlockers ? clearAroundBlockers(target, states) : queue.clear(states));
   if (cleared > 0) await afterClear(target, states);
   await unlistChildren(target, others);
   return cleared;

@@ -105,8 +105,8 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "memory-request-id",
     loses: "an enqueue sent again adds nothing",
     file: "adapters/memory/store.ts",
-    search: "if (before !== undefined) {",
-    replace: 'if (before !== undefined && requestId === "") {',
+    search: "if (outcomes === undefined) {",
+    replace: 'if (outcomes === undefined || requestId !== "") {',
     tests: MEMORY,
   },
   {

@@ -190,7 +190,8 @@ local function add(q, jobs, window, may_jump, stand_ins)
     local id, _, key = id_of(record), marks(record)
     local is_new, ended = is_free(id, key, unique)
     if is_new then return '0' end
-    return (ended and has_other_key(select(2, split_letter(ended)), key) or is_held_by_other(q, id, key)) and '2' or '1'
+    if ended and has_other_key(select(2, split_letter(ended)), key) then return '2' end
+    return is_held_by_other(q, id, key) and '2' or '1'
   end
 
   local parsed = expect_jobs(q, jobs, place(0) .. '|' .. at .. '|')
