@@ -97,18 +97,15 @@ describe("after a move from Deno KV", () => {
     expect(started).toHaveLength(atOnce);
   });
 
-  test.each([
-    [{}, "dead"],
-    [{ maxAttempts: 40 }, "done"],
-  ])("an outage of 90 seconds leaves jobs with %j %s", async (options, state) => {
+  test("jobs without options outlast an outage of 90 seconds", async () => {
     const work = queue("work").handle(() => {
       if (app.now() < end) throw new Error("Status 503");
-    }, options);
+    });
     const jobs = createJobs({ queues: [work], log() {} });
     await using app = testJobs(jobs);
     const end = app.now() + 90_000;
     await jobs.enqueueMany(work, Array(30).fill({ body: null }));
-    expect((await app.run()).map((job) => job.state)).toEqual(Array(30).fill(state));
+    expect((await app.run()).map((job) => job.state)).toEqual(Array(30).fill("done"));
   });
 
   test("Deno's 2 for Monday is a day late, and the name is right", async () => {

@@ -35,6 +35,13 @@ const SUPERSEDED: ReadonlySet<string> = new Set([
   // See `docs/reference/upgrading.md`.
   "[eddy] EddyEvent{finished}.error: string",
   "[eddy/adapters/sqlite] SqlDriver.makeRoom(): boolean",
+  // See "Upgrading" in the changelog. A `Date` is a string, and dead letters need a place.
+  "[eddy] JobPage.jobs[].body: <T>",
+  "[eddy/app] JobPage.jobs[].body: <T>",
+  "[eddy/workers] JobPage.jobs[].body: <T>",
+  "[eddy/workers/nats] JobPage.jobs[].body: <T>",
+  "[eddy/runtimes/workers] QueueHandlerOptions.deadLetters: undefined",
+  "[eddy/runtimes/workers] QueueHandlerOptions.deadLetters(): undefined",
 ]);
 
 /** These values have the type of their `SignalName`, which is `unknown` for any other name. */
