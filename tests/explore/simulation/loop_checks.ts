@@ -6,6 +6,7 @@
 
 import type { ClaimReply, ClaimRequest, Delivery, Verdict } from "../../../src/broker.ts";
 import { JobTimeoutError } from "../../../src/errors.ts";
+import { readSaved } from "../../../src/job/saved.ts";
 import type { QueueModel } from "./model.ts";
 import type { Slot } from "./model_views.ts";
 import type { QueuePlan } from "./plan.ts";
@@ -102,6 +103,12 @@ export function checkHeld(queue: QueueWatch, maxInFlight: number, fail: Fail): v
   }
 }
 
+/** True if three earlier attempts did not fit either. A broker that saves nothing knows only their number. */
+function isFourthTooBig({ delivery, attempt }: Received, verdict: Verdict): boolean {
+  const canSave = "saved" in verdict;
+  return attempt >= 4 && (!canSave || readSaved(delivery.saved).wholeBudgets === 3);
+}
+
 /** True if a verdict fits the handler's end. */
 export function checkJust(
   queue: QueueWatch,
@@ -118,7 +125,8 @@ export function checkJust(
   if (run?.wasCutShort) {
     // That costs an attempt only if the job fits no budget. A handler that still runs gets a free retry.
     const doesNotFit = "error" in verdict && verdict.error?.includes("does not fit into one drain");
-    if (doesNotFit && verdict.kind === (attempt < maxAttempts ? "retry" : "dead")) return;
+    const isLast = attempt >= maxAttempts || isFourthTooBig(known, verdict);
+    if (doesNotFit && verdict.kind === (isLast ? "dead" : "retry")) return;
     if (run.outcome === undefined ? verdict.kind === "retry" && verdict.isFree : verdict.kind === "release")
       return;
   }

@@ -46,7 +46,7 @@ export const PROMISES = {
   racingRenewal: "a renewal in flight and the settling of its lease never race",
   claimAfterRefusal: "a broker that refused is not claimed from again",
   lateAbort: "a handler is aborted before the broker ends its lease",
-  lastChanceNotAlone: "a suspect on its last attempt runs with nothing else held",
+  lastChanceNotAlone: "a suspect on its last attempt, or from its fourth on, runs with nothing else held",
   tookNeighbour: "a job that kills its worker harms no other job",
   deadUnjustly: "a dead letter has the right reason",
   heldAfterEnd: "after a stop or a drain nothing is held, not even jobs of abandoned handlers",

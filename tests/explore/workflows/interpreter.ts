@@ -34,7 +34,8 @@ export function interpret(run: Run, body: readonly Node[], root: string, effects
     }
     if (node.kind !== "step") return effects.invoke(node, path);
     const isDoomed = ["fails", "hangs", "down"].includes(node.behavior);
-    const needed = node.behavior === "flaky" ? 3 : node.behavior === "works" ? 1 : 2;
+    // A step that works needs one attempt. But an interruption would fail a step that has no other.
+    const needed = node.behavior === "flaky" ? 3 : 2;
     return run.step(
       effects.repeatsNames ? `step ${node.id % 2}` : path,
       (step) => effects.attempt(node, path, step),

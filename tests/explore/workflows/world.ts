@@ -250,6 +250,8 @@ export class World {
       backoffMs: 20,
       attempt: async ({ behavior, ms, takesSignal, hasUndo, size = 0 }, path, step) => {
         if (link.isDead) await link.io(Infinity);
+        if (behavior === "works" && step.attempt > 1 && !this.#scenario.isHarsh)
+          ledger.faults.push(`${path} lost an attempt`);
         ledger.begin(path, step.idempotencyKey);
         run.write(`(${path})`);
         const hangs = behavior === "hangs" || (behavior === "slow" && step.attempt === 1);

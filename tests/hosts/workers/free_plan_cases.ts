@@ -1,5 +1,6 @@
 /** The cases that both templates for Workers pass on the free plan. */
 import { expect, test } from "bun:test";
+import { SPARE_ATTEMPT } from "../../support/first_attempt.ts";
 import { sharedTest } from "../../support/shared_test.ts";
 import { sized } from "../../support/sized.ts";
 import { startTemplate, type TemplateOptions } from "./free_plan.ts";
@@ -8,6 +9,8 @@ import type { Calls } from "./free_plan_worker.ts";
 /** Returns jobs with 1 to 3 calls. */
 const jobs = (length: number, by: NonNullable<Calls["by"]> = "fetch") =>
   Array.from({ length }, (_, index) => ({ calls: 1 + (index % 3), by }));
+
+const keepingAttempts = (bodies: Calls[]) => bodies.map((body) => ({ ...body, keepsAttempts: true }));
 
 export function freePlanCases(kind: "objects" | "Redis", store: () => TemplateOptions) {
   const testOnOne = sharedTest(kind, ["Redis", "objects"]);
@@ -29,8 +32,10 @@ export function freePlanCases(kind: "objects" | "Redis", store: () => TemplateOp
   testOnOne.each(["sdk", "redirect"] as const)(
     "calls by %s cost no attempt, and none is missed",
     async (by) => {
-      await using app = await start({ options: { maxAttempts: 1, concurrency: 8 } });
-      await app.enqueue([...jobs(12, by), { calls: 20, by }, { calls: 20, by }, ...jobs(30, by)]);
+      await using app = await start({ options: { ...SPARE_ATTEMPT, concurrency: 8 } });
+      await app.enqueue(
+        keepingAttempts([...jobs(12, by), { calls: 20, by }, { calls: 20, by }, ...jobs(30, by)]),
+      );
       expect(await app.finish()).toBe(0);
       expect(new Set(app.calls).size).toBe(124);
     },
@@ -82,8 +87,8 @@ export function freePlanCases(kind: "objects" | "Redis", store: () => TemplateOp
   ])("with %d queues, a first job with %d calls blocks nothing", async (queues, calls, deadInCron) => {
     // In an object, a call waits for the next event if no request is left.
     const dead = store().redis ? deadInCron : 0;
-    await using app = await start({ queues, options: { maxAttempts: 1 } });
-    await app.enqueue([{ calls }, { calls: 1 }]);
+    await using app = await start({ queues, options: { ...SPARE_ATTEMPT, backoff: { baseMs: 0 } } });
+    await app.enqueue(keepingAttempts([{ calls }, { calls: 1 }]));
     if (store().redis) for (let run = 0; run < 5; run++) await app.work();
     else await app.finish();
     const listed = await app.get<{ queues: unknown[] }>("/v1/queues");

@@ -18,7 +18,7 @@ beforeEach(() => redis.server.command("FLUSHALL"));
 freePlanCases("Redis", () => ({ redis: redis.gateway }));
 
 test("a job with 60 calls dies and says why, but finishes if it has steps", async () => {
-  await using app = await startTemplate({ redis: redis.gateway, options: { maxAttempts: 2 } });
+  await using app = await startTemplate({ redis: redis.gateway, options: { maxAttempts: 2, backoff: {} } });
   const small = [{ calls: 1 }, { calls: 2 }, { calls: 3 }];
   await app.enqueue([{ calls: 60 }, { calls: 60, perStep: 12, by: "sdk" }, ...small]);
   expect(await app.finish()).toBe(1);

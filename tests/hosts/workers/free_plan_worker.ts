@@ -22,6 +22,8 @@ export interface Calls {
   onboards?: boolean;
   /** Invokes so many jobs of the last queue, which make the calls. Then reports their number. */
   children?: number;
+  /** Becomes a dead letter if it loses an attempt, but may be interrupted. */
+  keepsAttempts?: boolean;
 }
 
 export default (env: { API: string; QUEUES: string; OPTIONS: string }) => {
@@ -41,6 +43,7 @@ export default (env: { API: string; QUEUES: string; OPTIONS: string }) => {
     await report(job, `${results.length}-results`);
   };
   const handler = async (job: Job<Calls>) => {
+    if (job.body.keepsAttempts && job.attempt > 1) return job.deadLetter("An attempt was lost");
     if (job.body.onboards) return await onboard(job);
     if (job.body.children) return await fanOut(job, job.body.children);
     const { calls, by = "fetch", perStep } = job.body;
