@@ -149,33 +149,37 @@ export class UniqueIds {
       for (const job of arrivals) {
         if (listed.some(({ uid }) => uid === job.uid)) continue;
         const others = listed.flatMap(({ uid }) => waiting.get(uid)?.value ?? []);
-        const holder = waiting.has(job.uid) ? holderAmong(others, job) : undefined;
-        if (holder === undefined) listed.push(job);
+        const holder = holderAmong(others, job);
+        const own = waiting.get(job.uid)?.value;
+        if (holder === undefined || own === undefined || hasBegunBeside(own, holder)) listed.push(job);
         else holders.set(job, holder);
       }
       return listed;
     });
     const listed = note?.value ?? [];
     const accepted = arrivals.filter((job) => !holders.has(job));
-    const cancelIfWaiting = ({ uid }: ListedJob, cancel: (record: JobRecord) => JobRecord) => {
+    const cancelIf = ({ uid }: ListedJob, may: (record: JobRecord) => boolean, keptOutBy?: string) => {
       const entry = waiting.get(uid);
-      return (
-        entry && this.#records.change(api, entry, (record) => (isWaiting(record) ? cancel(record) : record))
-      );
+      const cancel = (record: JobRecord): JobRecord =>
+        may(record) ? { ...cancelled(record, name), keptOutBy } : record;
+      return entry && this.#records.change(api, entry, cancel);
     };
     const replacing = listed.map((job) => {
       const older = waiting.get(job.uid)?.value ?? job;
       const own = latestOf(accepted, older);
       if (own === 0 || job.sequence >= Math.max(own, latestOf(listed, older))) return undefined;
       // A job that has begun since a later one's enqueue was not replaced by that one.
-      return cancelIfWaiting(job, (record) =>
-        job.sequence < own || !record.holder ? cancelled(record, name) : record,
-      );
+      return cancelIf(job, (record) => isWaiting(record) && (job.sequence < own || !record.holder));
     });
-    const yielding = [...holders].map(([job, holder]) => {
-      this.#keptOut.set(job, holder);
-      const keptOutBy = isOtherKey(holder.key, job.key) ? holder.key : undefined;
-      return cancelIfWaiting(job, (record) => ({ ...cancelled(record, name), keptOutBy }));
+    const yielding = [...holders].map(async ([job, holder]) => {
+      let hasBegun = false;
+      const yields = (record: JobRecord): boolean => {
+        hasBegun = hasBegunBeside(record, holder);
+        return isWaiting(record) && !hasBegun;
+      };
+      await cancelIf(job, yields, isOtherKey(holder.key, job.key) ? holder.key : undefined);
+      if (hasBegun) await this.#list(api, id, [job]);
+      else this.#keptOut.set(job, holder);
     });
     await allEnded([...replacing, ...yielding]);
   }
@@ -208,6 +212,11 @@ export class UniqueIds {
 
 function isWaiting({ state }: JobRecord): boolean {
   return state === "ready" || state === "delayed";
+}
+
+/** True if a job has begun although another key holds its id. It is too late to refuse it then. */
+function hasBegunBeside(record: JobRecord, holder: Holder): boolean {
+  return record.holder !== undefined && isOtherKey(record.key, holder.key);
 }
 
 /** Returns the waiting job that keeps out a new one. */

@@ -123,6 +123,35 @@ test.each(["untilStarted", "latest"])(
   },
 );
 
+test.each(["untilStarted", "latest"])("with %s, a job that has begun is not refused", async (unique) => {
+  const retry = { kind: "retry", delayMs: 60_000 };
+  const answers = new Set();
+  for (let moment = 0, isInTime = true; isInTime; moment += 1) {
+    const other = await nats.open(nats.name());
+    const begun = [];
+    let since = -1;
+    const { result } = await interrupted(
+      { open: (name, _settings, options) => nats.open(name, options) },
+      other.name,
+      (own) => put(own, of("south", { unique })),
+      async (_, text) => {
+        if (since < 0 && !text.includes("HPUB eddy.jobs.")) return;
+        since += 1;
+        if (since === 0) await put(other, of("north", { unique, delayMs: 60_000 }));
+        if (since !== moment) return;
+        // Another job of the key gives the first one its turn.
+        await put(other, job("y", { key: "south" }));
+        begun.push(...(await take(other)).filter(({ id }) => id === "x"));
+        await settle(other, begun, retry);
+      },
+    );
+    isInTime = since >= moment;
+    expect(result).toEqual([begun.length > 0 ? ADDED : REFUSED]);
+    answers.add(result[0].duplicate);
+  }
+  expect(answers.size).toBe(2);
+});
+
 test("ids and their keys outlast a restart and the sweep of their records, without a warning", async () => {
   const work = queue(nats.name()).handle(({ id }) => {
     if (id === "failed") throw new PermanentError("as planned");
