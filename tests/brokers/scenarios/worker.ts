@@ -13,6 +13,7 @@ import {
   queueObject,
   type ScheduledEvent,
 } from "../../../runtimes/workers/mod.ts";
+import type { LogSink } from "../../../src/log.ts";
 import { defineWorker } from "../../../src/mod.ts";
 import { ALL_SCENARIOS } from "./list.ts";
 import { drainOptionsOf, progressOf, type Scenario } from "./scenario.ts";
@@ -51,14 +52,16 @@ function scenarioAt(index: number, env: Env) {
   return loaded[index];
 }
 
+const log: LogSink = (...line) => {
+  for (const one of loaded) one?.app.log?.(...line);
+};
+
 /** Stores the jobs for crons. */
-export class Stores extends queueObject<Env>() {}
+export class Stores extends queueObject<Env>({ log }) {}
 
 /** Runs the jobs of all scenarios. Only one of them may have schedules. */
 export class Runs extends queueObject<Env>({
-  log: (...line) => {
-    for (const one of loaded) one?.app.log?.(...line);
-  },
+  log,
   definition: (env) => {
     const apps = ALL_SCENARIOS.map((_, index) => scenarioAt(index, env).app);
     const schedules = apps.find((app) => app.schedules !== undefined)?.schedules;
