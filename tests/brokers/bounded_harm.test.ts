@@ -3,16 +3,19 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
+import { sharedTest } from "../support/shared_test.ts";
 import { until } from "../support/until.ts";
 import { STORES } from "../support/workflow_stores.ts";
 
 setDefaultTimeout(120_000);
 
 const { sqlite, postgres, nats } = STORES;
+const STARTS = { sqlite, postgres, nats, redis: startRedisOverHttp };
 const heeds = ({ signal }) =>
   new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
 
-describe.each(Object.entries({ sqlite, postgres, nats, redis: startRedisOverHttp }))("on %s", (_, start) => {
+describe.each(Object.entries(STARTS))("on %s", (name, start) => {
+  const testOnOne = sharedTest(name, Object.keys(STARTS));
   let store = null;
   beforeAll(async () => {
     store = await start();
@@ -39,10 +42,9 @@ describe.each(Object.entries({ sqlite, postgres, nats, redis: startRedisOverHttp
       return { jobs, attempts, drainUntilFailed, [Symbol.asyncDispose]: () => jobs.close() };
     }
 
-    test("that fits no drain fails in its fourth attempt", async () => {
+    testOnOne("that fits no drain fails in its fourth attempt", async () => {
       await using one = await app("long", { backoff: () => 0 });
       await one.drainUntilFailed();
-      console.log(one.attempts.join());
       // A drain that was slow to start may have cut it off without an attempt.
       expect([...new Set(one.attempts)]).toEqual([1, 2, 3, 4]);
     });

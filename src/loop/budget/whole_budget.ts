@@ -125,6 +125,7 @@ export class WholeBudget {
 function tooBigMessage(limit: number, resource: Resource): string {
   const unit = resource === "time" ? "ms" : "requests";
   const amount = limit === NEVER ? unit : `${limit} ${unit}`;
-  const orHangs = resource === "time" ? ". If one of its calls hangs, give that call a timeout" : "";
-  return `The job does not fit into one drain: it used up the budget of ${amount}, and finished no step. Split it into smaller steps, or give the drain more ${resource}${orHangs}`;
+  const split =
+    resource === "time" ? "If one of its calls hangs, give that call a timeout. Otherwise split" : "Split";
+  return `The job does not fit into one drain: it used up the budget of ${amount}, and finished no step. ${split} it into smaller steps, or give the drain more ${resource}`;
 }

@@ -1,7 +1,7 @@
 /** Two queues in objects, whose runs call an API. The test holds the call of a long step open. */
-
 import { env } from "cloudflare:workers";
 import { createJobs, createQueueObject, queue } from "../../../runtimes/app/workers_mod.ts";
+import { inFirstAttempt } from "../../support/first_attempt.ts";
 
 export interface Work {
   name: string;
@@ -24,13 +24,12 @@ const workflow = (name: string, other: string) =>
         await run.invoke(`${n}`, queue<Work>(other), { name: `${name}.${n}` });
       await run.step(
         "call",
-        async () => {
+        inFirstAttempt(async () => {
           const send = hidden ? Reflect.get(globalThis, "eddyBindingFetch") : fetch;
           for (let n = 0; n < calls; n++) await send(`${API}/${name}/${n}`);
           if (passes > 0)
             await jobs.enqueue(queue<Work>(other), { name: `pass${passes}`, passes: passes - 1 });
-        },
-        { maxAttempts: 1 },
+        }),
       );
     },
     { concurrency: 10 },
