@@ -180,8 +180,8 @@ export function triedOf({ state, saved }: PeekedJob): Pick<Tries, "triedMs"> {
 /**
  * True for the attempts of a job or step that run alone after a crash. See last_chances.ts.
  *
- * They begin with the fourth, so a healthy job runs at most four times beside one that kills its worker. Of four
- * attempts, the last two run alone. Otherwise a healthy job would die of one more crash that it did not cause.
+ * They begin with the fourth, so a healthy job runs at most four times beside one that kills its worker.
+ * Of four attempts, the last two run alone. Otherwise one more crash of another job would end a healthy one.
  */
 export function isAloneAfterCrash(attempt: number, maxAttempts: number): boolean {
   const first = maxAttempts > 4 ? 4 : Math.min(3, maxAttempts);

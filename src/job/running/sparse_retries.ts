@@ -1,6 +1,6 @@
 /**
- * Retries for a job that can have only a few attempts. Unless the user gave a `backoff`, they are spread over more
- * than an hour, so that the job still outlasts an outage.
+ * Retries for a job that can have only a few attempts. Unless the user gave a `backoff`, they are spread over
+ * more than an hour, so that the job still outlasts an outage.
  *
  * @module
  */

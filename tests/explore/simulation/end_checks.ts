@@ -70,7 +70,7 @@ export async function checkResults(
   production: Production,
   fail: Fail,
 ): Promise<void> {
-  for (const [index, { name, keepDone }] of queues.entries()) {
+  for (const [index, { name, keepDone, batchSize }] of queues.entries()) {
     if (!keepDone) continue;
     const acked = [...(models.get(name) as QueueModel).jobs.values()].filter(
       ({ state }) => state === "acked",
@@ -79,7 +79,9 @@ export async function checkResults(
 
     async function checkResult({ id }: JobView): Promise<void> {
       const result = JSON.stringify(await production.result(index, id));
-      if (!result.includes(JSON.stringify(id))) fail("resultLost", `job ${id} has the result ${result}`);
+      // Only `job.ack(result)` gives a job of a batch a result, and these handlers do not call that.
+      const isRight = batchSize > 1 ? result === "null" : result.includes(JSON.stringify(id));
+      if (!isRight) fail("resultLost", `job ${id} has the result ${result}`);
     }
   }
 }

@@ -144,7 +144,9 @@ export class QueueModel {
     }
     if (again) return this.#count("enqueuedAgain");
     jobs.forEach((job, index) => {
-      if (job.unique === "latest") this.#replace(job.id);
+      const isOfOtherKey = ([, { key }]: [string, JobView]): boolean =>
+        key !== undefined && job.key !== undefined && key !== job.key;
+      if (job.unique === "latest" && !this.#waiting(job.id).some(isOfOtherKey)) this.#replace(job.id);
       const duplicate = answers[index]?.duplicate === true;
       const endedAt = this.#endedAt.get(job.id) ?? Number.POSITIVE_INFINITY;
       const known =
