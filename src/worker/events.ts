@@ -79,7 +79,7 @@ export type QueueEvent =
   | { readonly type: "expired"; readonly queue: string; readonly jobId: string }
   /** The broker reported new work. */
   | { readonly type: "woken"; readonly queue: string }
-  /** A job that lost its worker before starts its last attempt, with nothing beside it. */
+  /** A job that lost its worker before starts an attempt with nothing beside it. */
   | { readonly type: "lastChance"; readonly queue: string; readonly jobId: string }
   /**
    * The event loop was blocked for `blockedMs` while this job ran, so its lease could not be renewed in time.

@@ -70,7 +70,7 @@ export class FailureLog {
           job: event.jobId,
         });
       case "lastChance":
-        return this.#log("warn", "A job whose worker vanished gets its last attempt, alone", {
+        return this.#log("warn", "A job whose worker vanished runs alone this time", {
           queue: event.queue,
           job: event.jobId,
         });

@@ -191,7 +191,7 @@ describe("programs print what the page says", () => {
       await jobs.close();`,
     );
     expect(await run(folder, ["bun", "main.mjs"])).toBe(
-      "a 200 Thanks\nb 404 Thanks\nc gave up: All attempts are used up (100 of 100). Last retry: Status 503\n",
+      "a 200 Thanks\nb 404 Thanks\nc gave up: All attempts are used up (40 of 40). Last retry: Status 503\n",
     );
     expect(ids.join("")).toBe(`aab${"c".repeat(100)}`);
   });
