@@ -383,6 +383,8 @@ export const SCENARIOS: readonly Scenario[] = [
   ...NAME_SCENARIOS,
   {
     name: "a follow-up with another key's id is a dead letter, and the log names a plain duplicate",
+    // NATS reports the duplicate as a warning of its own.
+    needs: ["exchange"],
     app: ({ record }) => {
       const closings = queue("closings");
       const statements = queue<string>("closing-statements");
@@ -395,13 +397,12 @@ export const SCENARIOS: readonly Scenario[] = [
           statements.handle(() => {}),
         ],
         log: (level, message, fields) => {
-          if (level === "warn" && JSON.stringify([message, fields]).includes("march"))
-            if (message.includes("duplicate")) record("logged");
+          if (level === "warn" && message.includes("duplicate")) record(fields.ids);
         },
         start: (producer) => producer.enqueue(closings, null),
       };
     },
-    expected: { recorded: ["logged"], dead: [{ attempts: 1, error: 'another key holds its id "march"' }] },
+    expected: { recorded: ["march"], dead: [{ attempts: 1, error: 'another key holds its id "march"' }] },
   },
 ];
 

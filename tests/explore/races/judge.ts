@@ -281,8 +281,8 @@ function* explanations(
 ): Generator<Explanation> {
   if (first === undefined) return yield why;
   const [job, removers] = first;
-  // The remaining rules do not ask which enqueue has replaced a job.
-  const replacing = removers.find((remover) => remover?.job);
+  // The remaining rules ask only until when a replaced job may have held its id.
+  const replacing = removers.findLast((remover) => remover?.job);
   for (const remover of removers)
     if (!remover?.job || remover === replacing) yield* explanations(others, why.set(job, remover));
 }
