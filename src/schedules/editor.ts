@@ -6,7 +6,9 @@
  */
 import { type Broker, type BrokerQueue, MAIN_RECORD, offers, type QueueRecord } from "../broker.ts";
 import { JobScheduleEditor } from "../compat/schedules_as_jobs/editor.ts";
-import { storedId } from "../names.ts";
+import { IdTakenError } from "../errors.ts";
+import { isOtherKey } from "../job/enqueue/taken_ids.ts";
+import { shownId, storedId } from "../names.ts";
 import { readUpgraded } from "./adopt.ts";
 import { type ScheduleDetails, scheduleDetailsOf } from "./details.ts";
 import {
@@ -37,7 +39,11 @@ export function scheduleEditor(
   return new ScheduleEditor(new ScheduleStore(queue, platform), inCode);
 }
 
-/** Stores a schedule that is created at run time, unless it has this version already. */
+/**
+ * Stores a schedule that is created at run time, unless it has this version already.
+ *
+ * @throws {IdTakenError} if it would replace a schedule of another key.
+ */
 export async function setSchedule(
   store: ScheduleStore,
   template: ScheduleTemplate,
@@ -50,6 +56,12 @@ export async function setSchedule(
     const [record] = (await readUpgraded(store, [key])).records;
     const old = record && readScheduleEntry(record);
     if (old?.version === version && !old.isRemoved) return;
+    if (old && !old.isRemoved && isOtherKey(old.key, template.key)) {
+      const why =
+        "a schedule of another key has that name. Put the key into the name, or remove that schedule";
+      const [queue, shown] = [store.queue.name, shownId(name)];
+      throw new IdTakenError(`Cannot set schedule "${shown}" of queue ${queue}: ${why}`, queue, [shown]);
+    }
     if (await store.write([store.change(key, record?.version, replace(old))])) return;
   }
 }

@@ -110,6 +110,23 @@ describe.each(BROKERS)("on %s", (name) => {
     expect(await jobs.find(digests, id)).toMatchObject({ state: "delayed", key: "north" });
   });
 
+  test("a schedule does not replace that of another key", async () => {
+    const bodies = [];
+    const digests = named("digests").handle((job) => void bodies.push(job.body));
+    const { jobs } = await start(digests);
+    const set = (key: string, body = key) =>
+      jobs.schedules.set(every("digest", "1d", digests, body, { key }));
+    await set("north");
+    await expect(set("south")).rejects.toMatchObject({ code: "id-taken", ids: ["digest"] });
+    await jobs.schedules.trigger(digests, "digest");
+    await until(bodies, 1);
+    await set("north", "changed");
+    await jobs.schedules.remove(digests, "digest");
+    await set("south");
+    await jobs.schedules.trigger(digests, "digest");
+    expect(await until(bodies, 2)).toEqual(["north", "south"]);
+  });
+
   test("the log names a follow-up that is a plain duplicate", async () => {
     const syncs = named("syncs").handle(() => {});
     const prices = named("prices").handle((job) => job.enqueue(syncs, job.body, { id: "product-7" }));
