@@ -170,7 +170,7 @@ export interface EnqueueTarget {
 }
 
 type TargetBroker = EnqueueTarget["broker"];
-type TargetQueue = Pick<QueueRef, "name" | "schema" | "codec" | "needsKey">;
+type TargetQueue = Omit<QueueRef, "dedupeWindowMs">;
 type StoredHeaders = NewJob["headers"];
 
 /** A body that was encoded at its call, because the producer gets it only later. */

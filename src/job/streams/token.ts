@@ -58,11 +58,12 @@ const encoder = new TextEncoder();
  * @throws {InvalidOptionError} when an argument cannot be used.
  */
 export async function streamToken(
-  { secret, platform, partition, broker, customer }: StreamSigner,
+  signer: StreamSigner,
   queue: { readonly name: string },
   id: string,
   options: StreamTokenOptions = {},
 ): Promise<string> {
+  const { secret, platform, partition, broker, customer } = signer;
   if (!isQueueName(queue?.name))
     throw invalid("queue", queue, PURPOSE, 'expected what queue("NAME") returns');
   if (!isJobId(storedId(id))) throw invalid("id", id, PURPOSE, "expected the id of a job");
