@@ -630,6 +630,8 @@ export interface PeekOptions {
   readonly newestFirst?: boolean | undefined;
   /** True if a search should take few requests, even though each then blocks the broker for longer. */
   readonly inFewRequests?: boolean | undefined;
+  /** True to leave out the delayed jobs that `clear` counts as ready. Never given with `search`. */
+  readonly withoutPaced?: boolean | undefined;
 }
 
 /**
@@ -754,7 +756,8 @@ interface ManagingMethods extends GroupMethods, SignalMethods, KeyLimitMethods {
   ): Promise<readonly PeekedJob[]>;
 
   /**
-   * Deletes all jobs of these states. Returns how many.
+   * Deletes all jobs of these states. Returns how many. A job that only its key's rate delays is "paced". It
+   * counts as ready here, although `sizes` and `peek` show it as delayed.
    *
    * @param only deletes just the delayed jobs with `cannotCancel`. Given only if a peek has shown such a job.
    */

@@ -274,14 +274,16 @@ export class QueueStore {
     return overdueOf(now, { job, record: this.records.dueAt, lease: this.#leases.firstHeldEnd() });
   }
 
-  peek(state: JobState, limit: number, { search = "", newestFirst }: PeekOptions, at: Instant): PeekedJob[] {
+  peek(state: JobState, limit: number, options: PeekOptions, at: Instant): PeekedJob[] {
+    const { search = "", newestFirst, withoutPaced } = options;
     const isReversed = newestFirst && state === "dead";
-    const most = isReversed || search !== "" ? Number.POSITIVE_INFINITY : limit;
+    const most = isReversed || withoutPaced || search !== "" ? Number.POSITIVE_INFINITY : limit;
     const matches = searchFor(search);
     if (state === "done") return this.#done.newest(most, at.now).filter(matches).slice(0, limit);
     const jobs = this.#inState(state, most, at.now);
     if (isReversed) jobs.reverse();
     return jobs
+      .filter(({ place }) => !(withoutPaced && state === "delayed" && place === "paced"))
       .filter(({ id, key, error }) => matches({ id, key, error: state === "dead" ? error : undefined }))
       .slice(0, limit)
       .map((job) => this.#peeked(job, state, at));
@@ -291,9 +293,9 @@ export class QueueStore {
     const cleared: MemoryJob[] = [];
     const delayed = this.#delayed.sorted();
     this.#delayed.clear();
-    // A delayed job that is due counts as ready.
+    // A delayed job that is due or paced counts as ready.
     for (const job of delayed) {
-      if (states.includes(job.dueAt <= now ? "ready" : "delayed")) cleared.push(job);
+      if (states.includes(job.dueAt <= now || job.place === "paced" ? "ready" : "delayed")) cleared.push(job);
       else this.#delayed.push(job);
     }
     if (states.includes("ready")) {

@@ -228,12 +228,13 @@ export class PostgresQueue implements BrokerQueue {
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
-    const { search = "", newestFirst = false, withBodies = true, bodyBytes } = options;
+    const { search = "", newestFirst = false, withBodies = true, bodyBytes, withoutPaced } = options;
     // No job contains this character, and Postgres refuses it.
     if (search.includes("\0")) return [];
     const most = Math.min(limit, MAX_ROWS);
     const text = options.isKey && this.#connection.isBeforeVersion7 === false ? `\x01${search}\x01` : search;
-    const args = { state, limit: most, search: lowerCase(text).toWellFormed(), newestFirst, withBodies };
+    const wanted = lowerCase(text).toWellFormed();
+    const args = { state, limit: most, search: wanted, newestFirst, withBodies, withoutPaced };
     if (bodyBytes !== undefined)
       return await peekWithStarts(
         this.#connection,
@@ -301,8 +302,8 @@ export class PostgresQueue implements BrokerQueue {
     const line = await this.#line("clear");
     let cleared = 0;
     // Jobs that could become ready while this runs go first. Deleting any other job may call one from a line.
-    const parts: readonly string[] = states.includes("ready") ? ["line", "due", ...states] : states;
-    for (const state of ["line", "due", "delayed", "ready", "dead", "done"].filter((one) =>
+    const parts: readonly string[] = states.includes("ready") ? ["line", "paced", "due", ...states] : states;
+    for (const state of ["line", "paced", "due", "delayed", "ready", "dead", "done"].filter((one) =>
       parts.includes(one),
     ))
       cleared += await this.#slices("clear", { state, ...line }, Infinity);

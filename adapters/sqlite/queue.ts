@@ -236,12 +236,7 @@ export class SqliteQueue implements BrokerQueue {
     const done = chosen.has("done") ? await this.#clearDone(slices) : 0;
     // Do this before the line is drawn. If the database cannot grow, it makes the space for that.
     const first = await slices.next(Infinity, (tables, now, rows) => {
-      // Under a key's rate, deleting a delayed job delays the next one. Only the line protects that one.
-      const { rules, hasKeyLimits } = tables.state;
-      const early = new Set(
-        states.filter((one) => one !== "delayed" || !(rules.perKey?.rate || hasKeyLimits)),
-      );
-      const cleared = clearSlice(tables, early, belowLast(tables), now, rows);
+      const cleared = clearSlice(tables, chosen, belowLast(tables), now, rows);
       const line = drawLine(tables);
       return { cleared: cleared + clearRelatives(tables, states, line, now), line, startedAt: now };
     });

@@ -71,7 +71,7 @@ async function deleteBlockers(queue: Queue, store: PauseStore): Promise<Deleted>
 
 async function deleteAllButBlockers(queue: Queue, store: PauseStore): Promise<Deleted> {
   for (let [deleted, limit] = [0, MAX_LISTED]; ; ) {
-    const listed = await queue.peek("delayed", limit, { withBodies: false });
+    const listed = await queue.peek("delayed", limit, { withBodies: false, withoutPaced: true });
     // A job becomes a blocker together with its report, so this knows all that were listed.
     const blockers = Map.groupBy(await blockersOf(store), ({ id }) => id);
     const now = store.platform.wallNow();

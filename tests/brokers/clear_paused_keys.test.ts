@@ -1,5 +1,5 @@
 // needs: redis, postgres, nats
-/** A clear counts the first jobs of a paused key as ready, although brokers store them as delayed. */
+/** A clear counts jobs that wait for their key's pause or rate as ready, although brokers store them as delayed. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import { eventually } from "../support/eventually.ts";
@@ -53,6 +53,39 @@ describe.each(Object.keys(STORES).filter((name) => name !== "memory"))("%s", (na
     expect(await jobs.clear(work, { state: "ready" })).toBe(10);
     expect(await jobs.counts(work)).toEqual({ ready: 0, delayed: 4, running: 0, failed: 0 });
   });
+
+  describe.each(["no key", "another key", "one of them"])(
+    "with keys that wait for a rate, and %s paused",
+    (who) => {
+      const paused = { "another key": "eve", "one of them": "ada" }[who];
+
+      test.each([
+        ["delayed", 2, ["ada 1", "ada 2", "bob 1", "bob 2"]],
+        ["ready", 4, ["later", "later"]],
+      ])("clearing %s jobs counts the waiting ones as ready", async (state, count, left) => {
+        const rate = { jobs: 1, per: "1 day" };
+        const work = queue(`q${apps++}`).handle(() => {}, { limits: { perKey: { rate } } });
+        const jobs = createJobs({ queues: [work], broker: () => store.connect(), log() {} });
+        await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
+        await jobs.limitKey(work, "bob", { rate: { jobs: 2, per: "1 day" } });
+        for (const key of ["ada", "bob"]) {
+          await jobs.enqueueMany(
+            work,
+            [0, 1, 2].map((n) => ({ body: `${key} ${n}`, key })),
+          );
+          await jobs.enqueue(work, "later", { key, delay: "1 hour" });
+        }
+        await eventually(
+          () => jobs.drain({ budget: { maxWaitMs: 0 } }).then(() => jobs.counts(work)),
+          ({ ready, delayed }) => ready === 2 && delayed === 4,
+        );
+        if (paused) await jobs.pauseKey(work, paused);
+        expect(await jobs.clear(work, { state })).toBe(count);
+        const pages = await Promise.all(["ready", "delayed"].map((state) => jobs.peek(work, { state })));
+        expect(pages.flatMap((page) => page.jobs.map(({ body }) => body)).sort()).toEqual(left);
+      });
+    },
+  );
 });
 
 test("a clear says so if it leaves a job whose id a running job has too", async () => {

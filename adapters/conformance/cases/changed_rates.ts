@@ -1,4 +1,4 @@
-import type { QueueRules, Rate } from "../../../src/broker.ts";
+import type { JobState, PeekOptions, QueueRules, Rate } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../run_cases.ts";
 import { drain, ids, job, put, settle, take } from "../steps.ts";
@@ -9,7 +9,7 @@ const DAILY: Rate = { jobs: 1, perMs: 86_400_000 };
 const keyed = (...names: string[]) => names.map((id) => job(id, { key: id[0] }));
 const perKey = (rate: Rate): QueueRules => ({ perKey: { rate } });
 
-/** No job waits for a rate that was removed or loosened. */
+/** No job waits for a rate that was removed or loosened, and a clear tells such a wait from a delay. */
 export const changedRateCases: readonly ConformanceCase[] = [
   {
     name: "rates: a removed rate stops blocking at once",
@@ -61,6 +61,27 @@ export const changedRateCases: readonly ConformanceCase[] = [
       await settle(queue, await take(queue), { kind: "retry", delayMs: LONG_MS });
       await open({ name: queue.name, rules: { perKey: { ordered: true } } });
       same(ids(await take(queue)), [], "without the rate");
+    },
+  },
+  {
+    name: "rates: a clear counts a job that only its key's rate delays as ready",
+    needs: ["keys", "delay", "clear", "peek"],
+    async run({ open }) {
+      for (const [state, count, left] of [
+        ["delayed", 2, ["a2", "a3", "b2"]],
+        ["ready", 3, ["b1", "c1"]],
+      ] as const) {
+        const { queue } = await open({ rules: { perKey: { rate: DAILY, ordered: true } } });
+        const listed = async (of: JobState, options?: PeekOptions) =>
+          ids(await queue.peek!(of, 10, options)).sort();
+        await put(queue, ...keyed("a1", "a2", "a3"), job("c1", { key: "c", delayMs: LONG_MS }));
+        await drain(queue);
+        await put(queue, ...keyed("b1", "b2"));
+        await settle(queue, await take(queue), { kind: "retry", delayMs: LONG_MS });
+        same(await listed("delayed", { withoutPaced: true }), ["b1", "c1"], "the delay and the retry");
+        same(await queue.clear!([state]), count, `clearing ${state} jobs`);
+        same([...(await listed("ready")), ...(await listed("delayed"))].sort(), left, "the jobs that stay");
+      }
     },
   },
 ];

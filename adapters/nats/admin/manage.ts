@@ -10,7 +10,7 @@ import { allEnded, searchFor } from "../../kit/core.ts";
 import { overdueOf } from "../../kit/overdue.ts";
 import { JetStreamApi, type StoredMessage } from "../connection/jetstream_api.ts";
 import type { NatsSession } from "../connection/session.ts";
-import { parseLater } from "../delayed/subjects.ts";
+import { isPacedSubject, parseLater } from "../delayed/subjects.ts";
 import type { Consumer } from "../delivery/consumers.ts";
 import { type PullRequest, pull } from "../delivery/pull.ts";
 import { countLines } from "../keys/line.ts";
@@ -138,7 +138,7 @@ export class Admin {
   async peek(
     state: JobState,
     limit: number,
-    { search = "", newestFirst = false, withBodies = true, isKey }: PeekOptions,
+    { search = "", newestFirst = false, withBodies = true, isKey, withoutPaced }: PeekOptions,
     timeoutMs: number,
   ): Promise<PeekedJob[]> {
     if (!(limit >= 1)) return [];
@@ -148,8 +148,12 @@ export class Admin {
       return this.#tracking.results.peek(await this.#queue.api("peek", timeoutMs), most, matches);
     if (state === "dead") return this.#peekDead(most, matches, { newestFirst, withBodies }, timeoutMs);
     const standing = await this.#look("peek", timeoutMs);
-    if (state === "delayed")
-      return this.#peekLater(standing, standing.later.slice(standing.due), state, most, matches, withBodies);
+    if (state === "delayed") {
+      const later = standing.later
+        .slice(standing.due)
+        .filter((one) => !(withoutPaced && isPacedSubject(one)));
+      return this.#peekLater(standing, later, state, most, matches, withBodies);
+    }
     const found: PeekedJob[] = [];
     for (const level of [0, 1, 2] as const) {
       for (const consumer of this.#queue.consumers.ofLevel(level)) {
@@ -191,10 +195,9 @@ export class Admin {
       for (const consumer of consumers.all)
         removed += await this.#clearConsumer(standing, consumer, timeoutMs);
     }
-    const gone = [
-      ...(states.includes("ready") ? later.slice(0, due) : []),
-      ...(states.includes("delayed") ? later.slice(due) : []),
-    ];
+    const gone = later.filter((one, at) =>
+      states.includes(at < due || isPacedSubject(one) ? "ready" : "delayed"),
+    );
     for (let at = 0; at < gone.length; at += AT_ONCE) {
       let some = gone.slice(at, at + AT_ONCE);
       if (only)

@@ -102,10 +102,20 @@ async function cancelInStates(
   // An earlier cancel may have failed halfway.
   if (hasEnded(entry.value)) return isPending(entry.value) ? entry : undefined;
   const cancel = async (record: JobRecord | undefined): Promise<JobRecord | undefined> => {
-    const state = record && (await lookup.stateOf(api, record));
+    const state = record && (await clearedAs(api, lookup, record));
     return record && state && states.includes(state) ? cancelled(record, queue.name) : undefined;
   };
   return queue.store.update(api, entry.key, cancel, entry);
+}
+
+/** Returns the state that a job has for a clear. */
+async function clearedAs(
+  api: JetStreamApi,
+  lookup: Lookup,
+  record: JobRecord,
+): Promise<JobState | undefined> {
+  const state = await lookup.stateOf(api, record);
+  return state === "delayed" && record.message?.isPaced ? "ready" : state;
 }
 
 async function cancelIfPurged(
@@ -151,7 +161,10 @@ async function tombstoneIfPurged(
   record: JobRecord | undefined,
 ): Promise<JobRecord | undefined> {
   if (record?.message === undefined || record.state === "held") return undefined;
-  const were = [record.message.state, await lookup.stateOf(api, record)];
+  const were = [
+    record.message.isPaced ? "ready" : record.message.state,
+    await clearedAs(api, lookup, record),
+  ];
   const isPurged = states.some((state) => were.includes(state)) && (await records.lacksMessage(api, record));
   return isPurged ? { ...cancelled(record, queue.name), move: undefined } : undefined;
 }

@@ -5,6 +5,9 @@ import { SAME_ID } from "./ids.ts";
 import { APPLY_NEW_RATE, DECLARED_RULES, HAS_KEY_LIMITS } from "./key_limits.ts";
 import { HAS_MESSAGES } from "./messages.ts";
 
+/** True for a delayed job that only the rate of its key delays. */
+const IS_PACED = "turn = 0 and is_paced";
+
 /** Delivers messages, except in a caller's transaction, which would keep the locks. */
 const DELIVER = `if not _args ? 'isWithin' and ${HAS_MESSAGES} then perform eddy.deliver(_name); end if;`;
 
@@ -92,6 +95,7 @@ begin
       'level, state = ''delayed'', due_at, place'),
     ('ready', 'turn = 1', 'place'),
     ('delayed', 'state = ''delayed'' and due_at > $3', 'due_at, place'),
+    ('unpaced', 'state = ''delayed'' and due_at > $3 and (${IS_PACED}) is not true', 'due_at, place'),
     ('held', 'place in (select unnest(places) from eddy.leases where queue = $1 and is_open)
       and state = ''held''', 'level, place'),
     ('dead', 'state = ''dead''', case when _newest then 'place desc' else 'place' end),
@@ -115,8 +119,9 @@ begin
   ${DELIVER}
   select case when _args->>'state' = 'dead' then ${FOUND_JOBS} else ${SHOWN_JOBS} end,
     case when (_args->>'withBodies')::boolean then string_agg(body, '') end into reply, bodies
-  from eddy.in_state(_queue, _args->>'state', (_args->>'limit')::int, _args->>'search',
-    (_args->>'newestFirst')::boolean, _now) j;
+  from eddy.in_state(_queue,
+    case when _args @> '{"state": "delayed", "withoutPaced": true}' then 'unpaced' else _args->>'state' end,
+    (_args->>'limit')::int, _args->>'search', (_args->>'newestFirst')::boolean, _now) j;
   ${UNLOCK}
 end $$;
 
@@ -369,7 +374,9 @@ begin
   for _job in execute format('delete from eddy.jobs where place in (select place from eddy.jobs
     where queue = $1 and place < $2 and %s limit $4 for update skip locked) returning *',
     case _args->>'state' when 'due' then 'state = ''delayed'' and due_at <= $3'
-      when 'delayed' then 'state = ''delayed'' and due_at > $3' else format('state = %L', _args->>'state') end)
+      when 'paced' then 'state = ''delayed'' and ${IS_PACED}'
+      when 'delayed' then 'state = ''delayed'' and due_at > $3 and (${IS_PACED}) is not true'
+      else format('state = %L', _args->>'state') end)
     using _queue.n, (_args->>'line')::bigint, _now, (_args->>'most')::int
   loop
     _deleted := _deleted + 1;
@@ -379,7 +386,7 @@ begin
     end if;
     if _job.state <> 'done' and (_job.dedupe_ms is not null or _job.turn = 0) then perform eddy.deleted(_queue, _job, _now); end if;
   end loop;
-  if _args->>'state' in ('due', 'delayed') then perform eddy.count_delayed(_queue.n, -_deleted); end if;
+  if _args->>'state' in ('paced', 'due', 'delayed') then perform eddy.count_delayed(_queue.n, -_deleted); end if;
   if _args->>'state' = 'done' then
     perform eddy.count_kept(-_deleted);
     perform eddy.trim_kept(_queue.n, null, _now);

@@ -65,6 +65,7 @@ export async function peekJobs(
         newestFirst,
         wanted,
         isKey,
+        options.withoutPaced,
         before === 0,
       ].map(String);
     const useful = search ? scale * SEARCH.steps : Math.ceil(missing / stride);

@@ -58,12 +58,14 @@ export function peekJobs(
   tables: Tables,
   state: JobState,
   limit: number,
-  { withBodies = true, bodyBytes, search = "" }: PeekOptions,
+  { withBodies = true, bodyBytes, search = "", withoutPaced }: PeekOptions,
   now: number,
 ): PeekedJob[] {
-  return rowsInState(tables, state, limit, search, now).map((row) =>
-    peekedJobOf(tables, { state, row }, withBodies, bodyBytes),
-  );
+  const rows =
+    withoutPaced && state === "delayed"
+      ? tables.sql.peekUnpaced.all(tables.queue, now, limit)
+      : rowsInState(tables, state, limit, search, now);
+  return rows.map((row) => peekedJobOf(tables, { state, row }, withBodies, bodyBytes));
 }
 
 /** Returns a row as users see it. Reads only as much of its body as is wanted. */

@@ -4,7 +4,7 @@ import type { SqlRow } from "../connection/driver.ts";
 import { callIfFirst, callNext } from "../limits/keys.ts";
 import { headersOf } from "../tables/rows.ts";
 import { type Tables, TURN_WAITING } from "../tables/statements.ts";
-import { type FoundRow, findJob } from "./find.ts";
+import { type FoundRow, jobsWithId } from "./find.ts";
 import { inSlice } from "./slices.ts";
 
 /**
@@ -38,9 +38,10 @@ export function clearSlice(
   const { sql, queue } = tables;
   const remove = { get: (seq: number) => sql.groups.countDeleted(removeJob(tables, seq, startedAt)) };
   let cleared = 0;
-  // Remove jobs that wait for their key first, then due ones, before they can move beyond the line.
+  // Remove jobs that wait for their key first, then paced and due ones, before they can move beyond the line.
   if (states.has("ready")) {
     cleared += inSlice(sql.waitingUpTo.all(queue, line, rows), remove);
+    if (cleared === 0) cleared += inSlice(sql.pacedUpTo.all(queue, line, rows), remove);
     if (cleared === 0) cleared += inSlice(sql.dueUpTo.all(queue, startedAt, line, rows), remove);
     if (cleared === 0) cleared += inSlice(sql.readyUpTo.all(queue, line, rows), remove);
   }
@@ -63,11 +64,16 @@ export function clearRelatives(
   line: number,
   startedAt: number,
 ): number {
-  const { mailboxes, groups } = tables.sql;
+  const { mailboxes, groups, pacedOfKey } = tables.sql;
+  const isPaced = ({ key, seq }: SqlRow): boolean =>
+    typeof key === "string" && pacedOfKey.all(tables.queue, key).some((paced) => paced.seq === seq);
+  const isIncluded = ({ state, row }: FoundRow): boolean =>
+    states.includes(state === "delayed" && isPaced(row) ? "ready" : (state as ClearedState));
   let cleared = 0;
   // The list grows with each job that is removed.
   for (const { queue, id } of mailboxes.messages) {
-    const seq = queue === tables.name ? findJob(tables, id, states, startedAt)?.row.seq : undefined;
+    if (queue !== tables.name) continue;
+    const seq = jobsWithId(tables, id, [...states, "delayed"], startedAt).find(isIncluded)?.row.seq;
     if (typeof seq !== "number" || seq > line) continue;
     groups.countDeleted(removeJob(tables, seq, startedAt));
     cleared += 1;

@@ -70,8 +70,10 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
   // How many jobs of a key may run. Takes 1 under `ordered` or else null, and then the queue's rule.
   const MAX_OF_KEY = `coalesce(?, (SELECT json_extract(value, '$.running') FROM eddy_records
     WHERE queue = -j.queue AND name = j.key), ?)`;
-  const PACED = `SELECT seq, key, due_at FROM eddy_jobs INDEXED BY eddy_turns
-    WHERE queue = ? AND turn = ${TURN_NEXT} AND state = 'delayed' AND due_at IS NOT retry_at`;
+  // True for a job that only the rate of its key delays.
+  const IS_PACED = `turn = ${TURN_NEXT} AND state = 'delayed' AND due_at IS NOT retry_at`;
+  const PACED = `SELECT seq, key, due_at FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND ${IS_PACED}`;
+  const UNPACED = `state = 'delayed' AND due_at > ? AND (${IS_PACED}) IS NOT 1`;
   const select = (columns: string, index: string, where: string, order: string) =>
     onIndex(index)(
       `SELECT ${columns} FROM eddy_jobs INDEXED BY ${index} WHERE queue = ? AND ${where} ORDER BY ${order} LIMIT ?`,
@@ -383,6 +385,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     firstWaiting: seqs("eddy_turns", `turn = ${TURN_WAITING}`),
     peekDue: select(LOOK, "eddy_delayed", "level = ? AND state = 'delayed' AND due_at <= ?", "due_at, seq"),
     peekDelayed: select(LOOK, "eddy_delayed", "state = 'delayed' AND due_at > ?", "due_at, seq"),
+    peekUnpaced: select(LOOK, "eddy_delayed", UNPACED, "due_at, seq"),
     peekDead: select(LOOK, "eddy_dead", "state = 'dead'", "seq"),
     readyBorder: border("eddy_ready", "level = ? AND state = 'ready'", "seq"),
     searchReady: search("eddy_ready", "level = ? AND state = 'ready'", "seq", "seq"),
@@ -409,7 +412,8 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     waitingUpTo: seqs("eddy_turns", `turn = ${TURN_WAITING} AND seq <= ?`, "key, seq"),
     readyUpTo: seqs("eddy_ready", "state = 'ready' AND seq <= ?", "level, seq"),
     dueUpTo: seqs("eddy_delayed", "state = 'delayed' AND due_at <= ? AND seq <= ?", "due_at, seq"),
-    delayedUpTo: seqs("eddy_delayed", "state = 'delayed' AND due_at > ? AND seq <= ?", "due_at, seq"),
+    pacedUpTo: seqs("eddy_turns", `${IS_PACED} AND seq <= ?`, "key, seq"),
+    delayedUpTo: seqs("eddy_delayed", `${UNPACED} AND seq <= ?`, "due_at, seq"),
     deadUpTo: seqs("eddy_dead", "state = 'dead' AND seq <= ?"),
     deadNamed: seqs(
       "eddy_dead_ids",

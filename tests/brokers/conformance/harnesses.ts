@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 373,
-  sqlite: 388,
-  redis: 388,
-  postgres: 388,
-  nats: 318,
+  memory: 374,
+  sqlite: 389,
+  redis: 389,
+  postgres: 389,
+  nats: 319,
   rabbitmq: 98,
 } as const;
 

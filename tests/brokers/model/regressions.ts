@@ -44,7 +44,7 @@ export const REGRESSIONS: [name: string, sequence: Step[], last: unknown][] = [
   [
     "clearing delayed jobs spares those that wait for their key",
     [paced, enqueue(x), claim, enqueue(x, x), { do: "clear", states: ["delayed"] }],
-    1,
+    0,
   ],
   [
     "two jobs of a key in one claim both count for its rate",

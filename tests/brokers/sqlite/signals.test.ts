@@ -109,6 +109,15 @@ test("a clear of several slices counts each job, and no woken parent escapes it"
   expect(await counts(queue)).toMatchObject(EMPTY);
 });
 
+test("clearing a delayed child spares its parent, which only its key's rate delays", async () => {
+  queue = await open("paced", { perKey: { rate: { jobs: 1, perMs: 60_000 } } });
+  await put(queue, job("parent", { key: "k" }));
+  await spawn("child");
+  await settle(queue, await take(queue), waitFor([]));
+  await queue.runNow!("parent");
+  expect([await queue.clear!(["delayed"]), await stateOf(queue, "parent")]).toEqual([1, "delayed"]);
+});
+
 test("a held child that is cancelled answers once", async () => {
   await put(queue, "parent");
   await spawn("child");

@@ -13,6 +13,7 @@ import { script } from "../base/script.ts";
 import { ENDING_LEASES } from "../delivery/leases.ts";
 import { ADD } from "../enqueue/add.ts";
 import { ARRIVALS } from "../enqueue/arrivals.ts";
+import { IS_PACED } from "../limits/new_rates.ts";
 import { GROUPS } from "../messages/groups.ts";
 import { ENDED } from "../storage/ended.ts";
 import { SWEEP } from "./sweep.ts";
@@ -63,14 +64,20 @@ return {'ok', 1}
  * chose. Then each job is read, to free its id, end its turn, delete its tail and tell its family.
  */
 export const CLEAR = script(
-  [ENDED, SWEEP, ADD, GROUPS],
+  [ENDED, SWEEP, ADD, GROUPS, IS_PACED],
   lua`
 local started_at, wanted, removed = tonumber(arg()), {}, 0
 for name in arg do wanted[name] = true end
 local sweep = {jobs = ${MAX_STEP_JOBS}, bytes = ${MAX_STEP_BYTES}, taken = {}}
--- A job stays if it follows a group that an earlier step has completed.
-sweep.spares = started_at and state.grouped and function(record)
-  return header_at(record, '${AFTER_HEADER}') and tonumber(string.match(record, '^%d+|(%d+)') or 0) >= started_at
+-- Set if paced jobs must be told from delayed ones. No paced job is due after it.
+local last_pace = state.keys and wanted.ready ~= wanted.delayed and call('ZRANGE', PACES, -1, -1, 'WITHSCORES')[2]
+function sweep.spares(record, due)
+  if last_pace and due and due > now() and not wanted[is_paced(record, due) and 'ready' or 'delayed'] then
+    return true
+  end
+  -- A job stays if it follows a group that an earlier step has completed.
+  return started_at and state.grouped and header_at(record, '${AFTER_HEADER}')
+    and tonumber(string.match(record, '^%d+|(%d+)') or 0) >= started_at
 end
 
 local function count_left()
@@ -90,6 +97,7 @@ if state.window or state.keys or state.grouped or state.related or state.format 
   if wanted.ready then
     sweep_waiting(sweep)
     sweep_ready(sweep)
+    if last_pace then sweep_delayed(sweep, whole(math.ceil(tonumber(last_pace) + 1))) end
   end
   if wanted.delayed then sweep_delayed(sweep) end
   if wanted.dead then sweep_dead(sweep) end
@@ -123,7 +131,7 @@ if is_complete and wanted.ready then
   call('UNLINK', RETURNED, unpack(lists))
   removed = removed + call('ZREMRANGEBYSCORE', DELAYED, '-inf', whole(now()))
 end
-if is_complete and wanted.delayed then
+if is_complete and wanted.delayed and not last_pace then
   forget_outlook(DELAYED)
   removed = removed + call('ZREMRANGEBYSCORE', DELAYED, '(' .. whole(now()), '+inf')
 end

@@ -10,6 +10,7 @@ import { lua } from "../base/lua.ts";
 import { script } from "../base/script.ts";
 import { APPENDED } from "../delivery/saves.ts";
 import { ARRIVALS } from "../enqueue/arrivals.ts";
+import { IS_PACED } from "../limits/new_rates.ts";
 
 /** People inspect a queue rarely, so a peek may move more than a claim. */
 const MAX_PEEKED_INBOX_BYTES = 4 * MAX_BYTES_PER_SCRIPT;
@@ -24,7 +25,7 @@ const MAX_SORTED = 500;
  * Arguments: generation; state; limit; how many jobs to skip; the number of the dead letter to count them
  * from, or 0; the most bytes to read, roughly; the bytes to keep of each stored body, or -1 for all; `true`
  * for the newest dead letters first; the text to search for in lower case, as JSON; `true` if that is a key;
- * `true` if the first job may exceed the reply; the most bytes of the reply.
+ * `true` to leave out paced jobs; `true` if the first job may exceed the reply; the most bytes of the reply.
  *
  * Reply: `ok`, the records, how many jobs were seen, how many are left, and the bytes of the records. Then,
  * for the oldest dead letters first, the numbers of the last skipped one and the last seen one, or else 0. If
@@ -37,14 +38,15 @@ const MAX_SORTED = 500;
  * in a list, because they are read in parts.
  */
 export const PEEK = script(
-  [ARRIVALS, APPENDED],
+  [ARRIVALS, APPENDED, IS_PACED],
   lua`
 local where, limit, skip, after = arg(), tonumber(arg()), tonumber(arg()), arg()
 local most_bytes = tonumber(arg())
 local body_bytes, newest, wanted_json = tonumber(arg()), arg() == 'true', arg()
 local wanted = cjson.decode(wanted_json)
 local searches = wanted ~= ''
-local is_key, shows_one, reply_bytes = arg() == 'true', arg() == 'true', tonumber(arg())
+local is_key, without_paced = arg() == 'true', arg() == 'true'
+local shows_one, reply_bytes = arg() == 'true', tonumber(arg())
 local most_seen = is_key and where ~= 'done' and ${MAX_SEEN.keys} or
   where == 'dead' and searches and ${MAX_SEEN.errors} or ${MAX_SEEN.others}
 local page = {found = {}, to_skip = skip, shown = 0, seen = 0, bytes = 0, sent = 0, left = 0}
@@ -110,8 +112,9 @@ local function look(count, fetch)
     local some = fetch(from, math.min(fitting(most_bytes - page.bytes), needed, count - from))
     if #some == 0 then return end
     for i = 1, #some, width do
-      local record = some[i] or SETTLED
-      if record ~= SETTLED and (not searches or matches(record)) and not show(record, width == 2 and some[i + 1]) then
+      local record, due = some[i] or SETTLED, width == 2 and some[i + 1]
+      local is_hidden = record == SETTLED or without_paced and due and is_paced(record, tonumber(due))
+      if not is_hidden and (not searches or matches(record)) and not show(record, due) then
         page.bytes = most_bytes
         break
       end

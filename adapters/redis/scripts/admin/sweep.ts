@@ -8,7 +8,7 @@ const CHILD_BYTES = 40;
  *
  * Each function gets a `sweep`: how many more `jobs` and `bytes` it may take, and the list `taken`. That gets
  * a time and a record for each job, as `move.ts` describes. A change may sweep each place only once.
- * It may have a function `spares`, which is true for a record that stays.
+ * It may have a function `spares`, which is true for a record that stays. A delayed one comes with its due time.
  */
 export const SWEEP = lua`
 local function has_room(sweep) return sweep.jobs > 0 and sweep.bytes > 0 end
@@ -30,7 +30,7 @@ local function sweep_place(sweep, where, fetch, remove, is_list)
     local some, their_fields, times = fetch(#records + spared, count)
     for i, record in ipairs(some) do
       if not has_room(sweep) then break end
-      if sweep.spares and sweep.spares(record) then
+      if sweep.spares and sweep.spares(record, where == 'delayed' and tonumber(times[i])) then
         spared = spared + 1
         if is_list then break end
       else
@@ -53,7 +53,11 @@ end
 
 local function sweep_scores(sweep, key, min, max)
   sweep_place(sweep, key == DELAYED and 'delayed' or 'ready', function(from, count)
-    local items = call('ZRANGEBYSCORE', key, min, max, 'WITHSCORES', 'LIMIT', from, count)
+    -- An offset takes time for each job that it skips, but a rank does not.
+    local rank = from > 0 and call('ZCARD', key) - call('ZCOUNT', key, min, '+inf') + from
+    local items = rank
+      and call('ZRANGE', key, rank, math.min(rank + count, call('ZCOUNT', key, '-inf', max)) - 1, 'WITHSCORES')
+      or call('ZRANGEBYSCORE', key, min, max, 'WITHSCORES', 'LIMIT', 0, count)
     local records, times = {}, {}
     for i = 1, #items / 2 do
       records[i] = items[2 * i - 1]
@@ -82,7 +86,7 @@ local function sweep_waiting(sweep)
     end)
 end
 
-local function sweep_delayed(sweep) sweep_scores(sweep, DELAYED, '(' .. whole(now()), '+inf') end
+local function sweep_delayed(sweep, max) sweep_scores(sweep, DELAYED, '(' .. whole(now()), max or '+inf') end
 
 local function sweep_dead(sweep)
   sweep_place(sweep, 'dead', function(from, count)

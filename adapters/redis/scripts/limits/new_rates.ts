@@ -5,6 +5,21 @@ import { lua } from "../base/lua.ts";
 /** A job that waits for its key's rate is still found after this many repeated deliveries of that key. */
 const MAX_REPEATS = 100;
 
+/** The Lua code that recognises a single job of those that `paced_jobs` finds. */
+export const IS_PACED = lua`
+local function is_paced(record, due)
+  local _, key, in_turn = marks(record)
+  local starts = in_turn and tonumber((call('ZSCORE', PACES, key)))
+  if not starts then return false end
+  local own = state.limited and call('HGET', PREFIX .. 'limits', key)
+  local rate = own and cjson.decode(own).rate or (rules_of(state).perKey or {}).rate
+  if not rate then return false end
+  local interval = pace_of(rate)
+  local repeats = math.max(0, math.min(${MAX_REPEATS}, math.ceil((starts - due - 0.1) / interval)))
+  return due == math.ceil(starts - repeats * interval - 0.1) or due == math.ceil(starts - repeats * interval + 0.1)
+end
+`;
+
 /** The Lua code that shortens the waits which the old rules of a queue have caused. */
 export const NEW_RATES = lua`
 -- See underNewRate in kit/rate.ts.
