@@ -37,3 +37,9 @@ test("a Date is enqueued as a Date, and arrives as a string", async () => {
   await t.run();
   expect(texts).toEqual(Array(4).fill(text));
 });
+
+test("a generic helper keeps its type by naming it twice", () => {
+  const handled = <Body>(name: string, handler: (body: Body) => void) =>
+    queue<Body, Body>(name).handle((job) => handler(job.body));
+  expect(handled<number>("counts", () => {}).name).toBe("counts");
+});

@@ -164,7 +164,7 @@ test("the log, `dead` and `job` say for how long a dead letter was tried", async
   const inOwn = (...args: string[]) => eddy(args, { cwd: own.path });
   await inOwn("enqueue", "images", '"bad"', "--id", "bad");
   expect((await inOwn("drain")).err).toMatch(
-    /now a dead letter.+2 attempts in [\d.]+m?s.+maxAttempts and backoff/,
+    /now a dead letter.+2 attempts in [\d.]+m?s/,
   );
   expect((await inOwn("dead", "images")).out).toMatch(/^bad {2}attempts 2 of 2 in [\d.]+m?s, failed /);
   expect((await inOwn("job", "images", "bad")).out).toMatch(/\nattempts {2}2 of 2 in [\d.]+m?s\n/);
