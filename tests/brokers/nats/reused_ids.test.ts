@@ -103,7 +103,7 @@ describe.each(Object.keys(SERVERS))("%s", (name) => {
   });
 
   test("a run keeps its id as long as its result", async () => {
-    const flow = queue(server.name(), AT_END).workflow((run) => run.step("one", () => 1));
+    const flow = queue(server.name()).workflow((run) => run.step("one", () => 1));
     const jobs = appOn(server, flow);
     const starts = async () => !(await jobs.enqueue(flow, 0, { id: "a" })).duplicate;
     expect([await starts(), await starts()]).toEqual([true, false]);

@@ -52,7 +52,7 @@ test("in Durable Objects, children stay in their partition, and one partition ca
     eddy(["move", "edits", "--from", address, "--to", `sqlite:${folder.file("b")}`], {
       env: { EDDY_TOKEN: "secret" },
     });
-  const init = { method: "POST", headers: { ...headers, "eddy-delay": "1h" }, body: "{}" };
+  const init = { method: "POST", headers: { ...headers, "eddy-delay": "1h", "eddy-key": "k" }, body: "{}" };
   for (const name of ["a", "b"]) await workerd.json(`/partitions/${name}/v1/queues/edits/jobs`, init);
   expect((await move(from)).err).toContain("End --from with /partitions/NAME, for one of a, b, c, d");
   expect((await move(`${from}/partitions/b`)).out).toBe("Moved 1 job of edits\n");

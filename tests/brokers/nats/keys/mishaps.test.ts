@@ -26,7 +26,10 @@ const next = (queue: BrokerQueue, max = 1) =>
 
 function orderedApp() {
   const [ran, warnings] = [[] as number[], [] as string[]];
-  const jobs = queue<number>(nats.name()).handle((job) => ran.push(job.body), { limits: rules });
+  const jobs = queue<number>(nats.name()).handle((job) => ran.push(job.body), {
+    limits: rules,
+    keyOptional: true,
+  });
   const app = appOn(nats.connect({ onWarning: (text) => warnings.push(text) }), jobs);
   const drainUntil = (isMet: () => boolean) => until("the drains are done", () => app.drain().then(isMet));
   return { app, jobs, ran, warnings, drainUntil, stream: `EDDY_JOBS_${jobs.name}` };
