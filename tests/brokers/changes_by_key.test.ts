@@ -6,6 +6,7 @@ import { createJobs, PermanentError, queue } from "../../runtimes/app/mod.ts";
 import { wrapBroker } from "../core/schedules/station.ts";
 import { sharedTest } from "../support/shared_test.ts";
 import { until } from "../support/until.ts";
+import { enqueueWhenIdsAreFree } from "../support/when_ids_are_free.ts";
 import { STORES, type Store } from "../support/workflow_stores.ts";
 
 const numbers = (length: number) => Array.from({ length }, (_, n) => n);
@@ -44,7 +45,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       /** Adds dead letters. Their ids sort the other way round. */
       async bury(bodies: number[], key = "ada", idOf = (body: number) => `j${999 - body}`) {
         const many = bodies.map((body) => ({ body, key, id: idOf(body) }));
-        await until("the ids are free", async () => !(await jobs.enqueueMany(work, many))[0].duplicate);
+        await enqueueWhenIdsAreFree(jobs, work, many);
         await drain();
       },
       repair() {

@@ -8,7 +8,7 @@ import { createApp } from "../../src/http/mod.ts";
 import { allPages } from "../../src/job/list/types.ts";
 import { wrapBroker } from "../core/schedules/station.ts";
 import { sized } from "../support/sized.ts";
-import { until } from "../support/until.ts";
+import { enqueueWhenIdsAreFree } from "../support/when_ids_are_free.ts";
 import { STORES } from "../support/workflow_stores.ts";
 
 setDefaultTimeout(sized(120_000, 600_000));
@@ -34,13 +34,9 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       ...{ jobs, work },
       async bury(all) {
         for (let from = 0; from < all.length; from += 200) {
-          let some = all.slice(from, from + 200);
+          const some = all.slice(from, from + 200);
           buried += some.length;
-          await until("the ids are free", async () => {
-            const results = await jobs.enqueueMany(work, some);
-            some = some.filter((_, at) => results[at].duplicate);
-            return some.length === 0;
-          });
+          await enqueueWhenIdsAreFree(jobs, work, some);
           while ((await jobs.counts(work)).failed < buried) await jobs.drain({ budget: { maxWaitMs: 0 } });
         }
       },

@@ -56,9 +56,12 @@ describe.each(Object.entries(BROKERS))("%s", (_, start) => {
 
     test("a stop uses no attempt, and catching its abort does not finish the job", async () => {
       const seen = [];
-      const work = queue("caught").handle(async ({ id, attempt, signal }) => {
-        if (seen.push(`${id}${attempt}`) === 1) await aborted(signal);
-      }, once);
+      const work = queue("caught").handle(
+        async ({ id, attempt, signal }) => {
+          if (seen.push(`${id}${attempt}`) === 1) await aborted(signal);
+        },
+        { ...once, maxAttempts: 2 },
+      );
       await interrupt(work, seen);
       expect(seen).toEqual(["a1", "a1"]);
     });

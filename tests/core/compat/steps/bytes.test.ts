@@ -74,40 +74,21 @@ describe("a step", () => {
 });
 
 describe("a JSON body", () => {
-  function setUp() {
-    const world = new World();
-    const logs: string[] = [];
-    const platform = Object.assign(world.platform, {
-      log: (_: string, text: string) => void logs.push(text),
-    });
-    return { world, logs, producer: new Producer({ broker: world.broker.engine, platform }) };
-  }
-
-  test.each([...BYTES.filter(([name]) => name !== "BigInt64Array"), ["Blob", new Blob(["hi"])]])(
-    "with a %s is refused",
-    async (name, file) => {
-      const { world, producer } = setUp();
-      const refusal = await producer.enqueue(queue("work"), { file }).catch((error) => error);
-      expect([refusal, refusal.message]).toEqual([
-        expect.any(InvalidBodyError),
-        expect.stringContaining(name),
-      ]);
-      expect(await world.peek("ready")).toEqual([]);
-      const client = createClient({ url: "http://127.0.0.1", token: "t", fetch: () => Promise.reject() });
-      await expect(client.enqueue("work", { file })).rejects.toThrow(name);
-    },
-  );
-
   test.each([
+    ...BYTES.filter(([name]) => name !== "BigInt64Array"),
+    ["Blob", new Blob(["hi"])],
     ["Map", new Map([[1, 2]])],
     ["Set", new Set([1])],
     ["Error", new Error("no")],
     ["Buffer", Buffer.from("hi")],
-  ])("with a %s is enqueued, with one warning", async (name, value) => {
-    const { world, logs, producer } = setUp();
-    const work = queue("work");
-    for (const body of [{ 0: {}, at: new Date() }, [value], [value]]) await producer.enqueue(work, body);
-    expect([logs, (await world.peek("ready")).length]).toEqual([[expect.stringContaining(name)], 3]);
+  ])("with a %s is refused", async (name, file) => {
+    const world = new World();
+    const producer = new Producer({ broker: world.broker.engine, platform: world.platform });
+    const refusal = await producer.enqueue(queue("work"), { file }).catch((error) => error);
+    expect([refusal, refusal.message]).toEqual([expect.any(InvalidBodyError), expect.stringContaining(name)]);
+    expect(await world.peek("ready")).toEqual([]);
+    const client = createClient({ url: "http://127.0.0.1", token: "t", fetch: () => Promise.reject() });
+    await expect(client.enqueue("work", { file })).rejects.toThrow(name);
   });
 });
 
