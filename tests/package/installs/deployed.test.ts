@@ -218,7 +218,7 @@ describe.each(Object.entries(RUNTIMES))("%s", (runtime, { programs, add, run, sa
 
   test("without a broker, it asks for one", async () => {
     await using app = contain(command, { PORT: "0" });
-    expect(await app.ended()).toMatchObject({ code: 1, err: expect.stringContaining("Set EDDY_BROKER") });
+    expect(await app.ended()).toMatchObject({ code: 1, out: expect.stringContaining("Set EDDY_BROKER") });
   });
 
   test("`start` serves index.ts after the guide's change", async () => {

@@ -114,7 +114,8 @@ test("a minute after the last job, rates are zero and the page says what waits",
   await app.jobs.start();
   await click(page, "Queues");
   await sees(page, "All 2 queues are fine");
-  expect(await page.$(".silence a")).toBeNull();
+  // The first job ends the silence, while a schedule may still be due.
+  await page.waitForSelector(".silence a", { hidden: true });
 });
 
 test("an idle app is fine, and neither upkeep nor a paused queue has overdue schedules", async () => {
