@@ -68,10 +68,17 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     verb === "delete"
       ? answer === true
       : verb === "cancel" && !isRun && [...UNFINISHED, "dead"].includes(answer);
-  /** A newer job replaces one that is done. */
+  /** Debounced jobs of different keys have no order, so an older one can end last. */
+  const outlasts = (other: Job, job: Job) =>
+    isDebounced &&
+    !isOwn(other.enqueue, job) &&
+    !endedAs(other, ["done", "dead"], job.attempts.at(-1)?.begin);
+  /** An id has one result. A newer job replaces one that is done. */
   const mayBeReplaced = (job: Job, by: number) =>
     (isRun || endedAs(job, ["done"], by)) &&
-    jobs.some((next) => next !== job && !isOlder(next, job) && next.enqueue.begin < by);
+    jobs.some(
+      (next) => next !== job && (!isOlder(next, job) || outlasts(next, job)) && next.enqueue.begin < by,
+    );
   const isReplaced = (job: Job, by: number) =>
     !isDebounced &&
     !isRedriven(by) &&
@@ -91,7 +98,8 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     if (!reports(call)) return false;
     if (verb === "delete") return !isReplaced(job, call.begin);
     if (answer === "dead") return endedAs(job, ["dead"], end) && !startsAfter(job, end);
-    return answer === "held" || waits;
+    // A customer's cancel takes debounced jobs one by one, and reports the first. The next may begin meanwhile.
+    return answer === "held" || waits || (call.isFor && isDebounced && !startsAfter(job, end));
   }
 
   const takenBy = (why: Explanation, call: Call) => jobs.filter((job) => why.get(job) === call);
