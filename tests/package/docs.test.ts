@@ -193,7 +193,7 @@ describe("programs print what the page says", () => {
     expect(await run(folder, ["bun", "main.mjs"])).toBe(
       "a 200 Thanks\nb 404 Thanks\nc gave up: All attempts are used up (40 of 40). Last retry: Status 503\n",
     );
-    expect(ids.join("")).toBe(`aab${"c".repeat(100)}`);
+    expect(ids.join("")).toBe(`aab${"c".repeat(40)}`);
   });
 
   test("docs/recipes/webhook.md, with Stripe's signatures", async () => {

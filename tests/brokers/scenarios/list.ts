@@ -397,7 +397,8 @@ export const SCENARIOS: readonly Scenario[] = [
           statements.handle(() => {}),
         ],
         log: (level, message, fields) => {
-          if (level === "warn" && message.includes("duplicate")) record(fields.ids);
+          const isOwn = fields.target === statements.name;
+          if (isOwn && level === "warn" && message.includes("duplicate")) record(fields.ids);
         },
         start: (producer) => producer.enqueue(closings, null),
       };

@@ -159,13 +159,11 @@ describe("durations", () => {
 
 test("the log, `dead` and `job` say for how long a dead letter was tried", async () => {
   await using own = await scratch({
-    "worker.ts": WORKER.replace("maxAttempts: 1", "maxAttempts: 2, backoff: { base: 1, max: 1 }"),
+    "worker.ts": WORKER.replace("maxAttempts: 1", "maxAttempts: 2, backoff: () => 0"),
   });
   const inOwn = (...args: string[]) => eddy(args, { cwd: own.path });
   await inOwn("enqueue", "images", '"bad"', "--id", "bad");
-  expect((await inOwn("drain")).err).toMatch(
-    /now a dead letter.+2 attempts in [\d.]+m?s/,
-  );
+  expect((await inOwn("drain")).err).toMatch(/now a dead letter.+2 attempts in [\d.]+m?s/);
   expect((await inOwn("dead", "images")).out).toMatch(/^bad {2}attempts 2 of 2 in [\d.]+m?s, failed /);
   expect((await inOwn("job", "images", "bad")).out).toMatch(/\nattempts {2}2 of 2 in [\d.]+m?s\n/);
 });
