@@ -39,7 +39,7 @@ describe("jobs", () => {
       ["warn", "The lease was lost; the job may run again", fields({ started: true })],
       ["warn", expect.stringContaining("raise lease"), fields({ blockedMs: 40_000, leaseMs: 30_000 })],
       ["warn", expect.stringContaining("ignored its abort signal"), fields({})],
-      ["warn", expect.stringContaining("last attempt"), fields({})],
+      ["warn", expect.stringContaining("runs alone"), fields({})],
     ]);
   });
 
