@@ -407,7 +407,8 @@ export interface Save extends Commit<FollowUp> {
  *
  * A job that is done is never shown in place of a newer one with its id. So a broker forgets it, also for
  * `peek` and `signal`, when it adds a job with `dedupe` and that id, or cancels a group with such a pending
- * job, unless their keys differ. For the same reason, it forgets a job with `unique` at its ack if the next one waits already.
+ * job, unless their keys differ. For the same reason, it forgets a job with `unique` at its ack if the next
+ * one waits already.
  */
 export interface KeepDone {
   /** For how long, in milliseconds. */

@@ -1,6 +1,6 @@
 /**
- * Removes secrets from the text of an error. Runtimes and clients quote the address of a failed request, whose
- * login, path or query may be a credential. The dashboard imports this file too.
+ * Removes secrets from the text of an error. Runtimes and clients quote the address of a failed request,
+ * whose login, path or query may be a credential. The dashboard imports this file too.
  *
  * @module
  */

@@ -14,7 +14,7 @@ export interface QueueRef<Input = unknown> {
   readonly codec: Codec;
   readonly schema: StandardSchema<Input, unknown> | undefined;
   readonly dedupeWindowMs: number;
-  /** @internal Returns true if the queue's handler is known to have `limits.perKey`, without `keyOptional`. */
+  /** @internal Returns true if the queue's handler has `limits.perKey`, and no `keyOptional`. */
   readonly needsKey?: (() => boolean) | undefined;
 }
 
@@ -42,8 +42,8 @@ export interface EnqueueOptions {
   readonly unique?: "untilDone" | "untilStarted" | "latest" | undefined;
   /**
    * Jobs with the same key take fair turns with those of other keys, such as other customers. The option
-   * `limits.perKey` of the handler can limit them, or run them in strict order. Each job of such a queue needs a key.
-   * Any text that can be an id.
+   * `limits.perKey` of the handler can limit them, or run them in strict order. Each job of such a queue
+   * needs a key. Any text that can be an id.
    */
   readonly key?: string | undefined;
   /** Up to ten texts by which `list` finds this run, such as `"customer:42"`. Only for workflows. */

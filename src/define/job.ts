@@ -197,8 +197,8 @@ export interface PauseKeyOptions {
 /** A job as the handler of `handleBatch` receives it. */
 export interface BatchJob<Body = unknown, Result = unknown> extends Job<Body> {
   /**
-   * Marks this job as done like `ack()`, with a result that is stored as JSON. Any other job's result is `null`,
-   * whatever the handler returns.
+   * Marks this job as done like `ack()`, with a result that is stored as JSON. Without this call, a job's
+   * result is `null`, whatever the handler returns.
    *
    * Declare its type with `queue(…).returns<Result>()`.
    */

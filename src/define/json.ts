@@ -166,8 +166,8 @@ const MAX_PATH_LENGTH = 80;
 const PLAIN_KEY = /^(?:[A-Za-z_$][A-Za-z0-9_$]{0,39}|[0-9]{1,40})$/;
 
 /**
- * Returns a path in a value, such as `lines.3.price`. Keys that could be data are shown as `[…]`. Empty for the
- * whole value.
+ * Returns a path in a value, such as `lines.3.price`. Keys that could be data are shown as `[…]`. Empty for
+ * the whole value.
  */
 export function shownPath(
   parts: readonly unknown[],

@@ -67,8 +67,8 @@ interface Loss {
 }
 
 /**
- * Returns the error for the first part that JSON would lose. Call it only for a value that was written as JSON,
- * so that it has no cycle.
+ * Returns the error for the first part that JSON would lose. The value must have no cycle, so write it as
+ * JSON first.
  *
  * @param what begins the error's message, such as `The body`.
  */

@@ -281,7 +281,7 @@ export interface ResolvedOptions {
   readonly headersFrom?: ((job: CreatingJob) => Readonly<Record<string, string>>) | undefined;
   /** @internal Called with each queue that the handler enqueues to. */
   readonly warnIfUndeclared?: ((queue: Pick<QueueRef, "name">) => void) | undefined;
-  /** @internal Resolves the bare names that the handler enqueues to. */
+  /** @internal Returns the app's definition for a bare name that the handler enqueues to. */
   readonly declared?: Declared | undefined;
   readonly claimAhead: boolean;
   /** @internal False if only a worker may claim ahead. */

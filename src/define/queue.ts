@@ -28,7 +28,7 @@ import type { Exact, HandlerReturn, Returning, SomeResult } from "./result_type.
 import type { Run } from "./run.ts";
 import type { StepResult } from "./step_result.ts";
 import {
-  assertWindowCounts,
+  assertWindowHasEffect,
   type RunsWorkflows,
   resolveWorkflow,
   type Workflow,
@@ -241,7 +241,7 @@ export function queue<Body, Input>(
     workflow?: Workflow,
   ) => {
     const inMs = inMilliseconds(options, HANDLER_DURATIONS, purpose) as HandlerOptions;
-    if (workflow && hasOwnWindow) assertWindowCounts(dedupeWindowMs, inMs, purpose);
+    if (workflow && hasOwnWindow) assertWindowHasEffect(dedupeWindowMs, inMs, purpose);
     noteHandler(definition, workflow !== undefined);
     const needsKey = needsKeys(options);
     const own: QueueRef<Input> = { ...ref, needsKey: () => needsKey };

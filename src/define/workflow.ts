@@ -108,8 +108,8 @@ export function resolveWorkflow(
   return { workflow, options: { ...rest, concurrency, maxAttempts: MAX_CRASHES + 1, keepDone: kept } };
 }
 
-/** @throws {InvalidOptionError} if the queue's `dedupeWindow` ends while a run's record still holds its id. */
-export function assertWindowCounts(
+/** @throws {InvalidOptionError} if `dedupeWindow` ends while a run's record still holds its id. */
+export function assertWindowHasEffect(
   windowMs: number,
   { keepDone }: Pick<HandlerOptions, "keepDone">,
   purpose: string,

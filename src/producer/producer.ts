@@ -759,7 +759,7 @@ function warnOfOwnSuccessor(queue: string, jobs: readonly NewJob[], sent: readon
   }
 }
 
-/** Returns the error for an enqueue of `all` jobs that failed after `results`, in a request of `sent` jobs. */
+/** Returns the error for an enqueue of `all` jobs. After `results`, a request of `sent` jobs has failed. */
 function failure(
   queue: string,
   { error, unchanged }: EnqueueFailure,

@@ -217,7 +217,7 @@ function outboxJob(
   const onRefusal = (error: Error): void => void refusals.push(error);
   const [job] = toNewJobs({ ...target, onRefusal }, queue, [withBody(queue, body, options)]) as [NewJob];
   const ofBody = refusals.find((error) => error instanceof InvalidBodyError);
-  // No journal has a call with a Map or bytes. A stored run may have caught that error, so it must come again.
+  // No journal has a call with a Map or bytes. A stored run may have caught that error, so throw it again.
   if (ofBody && Object.values(lossesOf(body, job.body as string)).length > 0) throw ofBody;
   return { queue, job, refusal: refusals[0] };
 }

@@ -1,5 +1,5 @@
 /**
- * Jobs that meet an id which a job of another key holds, and have no caller to throw at.
+ * Renames a job whose id another key holds, if no caller can get an error for it.
  *
  * @module
  */

@@ -9,7 +9,7 @@ import { InvalidOptionError } from "../../errors.ts";
 import { shownId } from "../../names.ts";
 import type { JobContext } from "./job_context.ts";
 
-/** A generated id keeps out no job, and a delivery does not say who chose its id. */
+/** A generated id makes no duplicates. Only its form shows that, because a delivery does not say. */
 const MAY_BE_GENERATED = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}(\.\w+)*$/;
 
 /** Throws if the broker would certainly drop the follow-up as a duplicate of the delivered job. */

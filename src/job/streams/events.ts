@@ -123,7 +123,7 @@ export class JobEvents {
   }
 }
 
-/** Returns the last event of a job that has ended or is gone. Its reader is a visitor, and gets no error's text. */
+/** Returns the last event of a job that has ended or is gone. Visitors read it, so it has no error's text. */
 export function lastEvent(job: PeekedJob | undefined): string | undefined {
   if (job === undefined) {
     const why = "The job was cancelled, has expired, or is done and was not kept";

@@ -1,5 +1,5 @@
 /**
- * Tells a token's job from other jobs with its id, which may be another user's.
+ * Finds the job that a token opens. Other jobs with its id may be another user's.
  *
  * A token has the mark of the job that had the id when it was signed. If there was no such job, the token
  * opens only one that is enqueued within five seconds.
@@ -16,7 +16,7 @@ const APPEARS_WITHIN_MS = 5_000;
 /** The mark in a token that never leaves the server. */
 export const ANY_JOB = "*";
 
-/** Returns a text that stays the same for a job's whole life. A restart enqueues a run again, with its headers. */
+/** Returns a text that stays the same for a job's whole life. A restarted run keeps its headers. */
 export function markOf({ headers, enqueuedAt }: PeekedJob): string {
   return headers[LISTED_HEADER] ?? String(enqueuedAt);
 }

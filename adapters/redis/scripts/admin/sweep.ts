@@ -8,7 +8,8 @@ const CHILD_BYTES = 40;
  *
  * Each function gets a `sweep`: how many more `jobs` and `bytes` it may take, and the list `taken`. That gets
  * a time and a record for each job, as `move.ts` describes. A change may sweep each place only once.
- * It may have a function `spares`, which is true for a record that stays. A delayed one comes with its due time.
+ * The sweep may have a function `spares`, which returns true for a record that stays. For a delayed job, that
+ * function also gets the due time.
  */
 export const SWEEP = lua`
 local function has_room(sweep) return sweep.jobs > 0 and sweep.bytes > 0 end
