@@ -1,6 +1,6 @@
 /**
- * The NATS broker: a queue in JetStream (nats-server 2.9 or later). It connects over WebSocket on every
- * runtime, and over TCP on Bun, Deno and Node.
+ * The NATS broker: a queue in JetStream. It connects over WebSocket on every runtime, and over TCP on Bun,
+ * Deno and Node.
  *
  * ## Streams
  *
@@ -20,7 +20,7 @@
  * - `….later.…`: delayed jobs, each with its own subject. No consumer delivers them.
  * - `….keys.KEY.line`: jobs that wait for their key's turn. No consumer delivers these either.
  * - `….state.paused`: whether the queue is paused.
- * - `….state.clock`: a message to read the clock of nats-server 2.9.
+ * - `….state.clock`: a scratch message, which replaces the one before it.
  *
  * Ready and released jobs have a durable pull consumer for each level (`eddy_normal`, `eddy_high`, …). The
  * first claim that needs one creates it. The jobs' stream republishes the headers of messages below

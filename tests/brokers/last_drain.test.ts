@@ -14,7 +14,7 @@ const users = `authorization { users: [{ user: all, password: p }, { user: old, 
 const [redis, nats, oldNats] = await Promise.all([
   startRedisOverHttp(),
   startNats({ config: users }),
-  startNats({ version: "2.9" }),
+  startNats(),
 ]);
 afterAll(() => Promise.all([redis.stop(), nats.stop(), oldNats.stop()]));
 afterEach(() => setSystemTime());

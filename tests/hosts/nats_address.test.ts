@@ -173,7 +173,7 @@ test("a prefix that may hide jobs is reported once, when its queue is created", 
   expect(await warningsOf("?prefix=new", "old.orders")).toEqual([]);
 });
 
-test.each(["2.9", "newest"])("on %s, a user who is limited to a prefix notices nothing", async (version) => {
+test.each(["2.10", "newest"])("on %s, a user who is limited to a prefix notices nothing", async (version) => {
   await using stack = new AsyncDisposableStack();
   const server = stack.adopt(await startNats({ version }), (one) => one.stop());
   const production = stack.use(watchedApp("", "emails", server));

@@ -61,7 +61,7 @@ export class NatsCluster {
   }
 
   /** Starts the nodes. Resolves when they have elected a leader. `cutOff` needs `canBeCut`. */
-  static async start(version: NatsVersion = "2.10", { canBeCut = true } = {}): Promise<NatsCluster> {
+  static async start(version: NatsVersion = "newest", { canBeCut = true } = {}): Promise<NatsCluster> {
     const ports = await Promise.all(Array.from({ length: SIZE }, () => freePort()));
     const links: Link[] = [];
     // Each node has to name all others. Otherwise it expects a smaller cluster, whose leader may omit one.

@@ -15,7 +15,7 @@ const { NatsBroker: OlderBroker } = await import(`${release.root}/adapters/nats/
 
 const leaseMs = 1_000;
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   /** Lets the server deliver the job to no worker. */

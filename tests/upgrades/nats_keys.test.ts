@@ -18,7 +18,7 @@ const ALL = (Object.keys(LIMITS) as (keyof typeof LIMITS)[]).flatMap((limit) =>
   ["0.6.0", "today's code"].map((creator) => [limit, creator] as const),
 );
 
-describe.each([...sized(["2.10"], ["2.9", "newest"])])("nats-server %s", (version) => {
+describe.each([...sized(["2.10"], ["2.10", "newest"])])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   test.each(sized([ALL[0]!, ALL[7]!], ALL))(

@@ -23,7 +23,7 @@ const RELEASES = {
 
 const leaseMs = 1_000;
 
-describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) => {
+describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   /** Claims like a worker of this release, until `isOver` holds for a claim's outcome. Then it dies. */

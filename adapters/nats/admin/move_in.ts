@@ -35,8 +35,7 @@ export async function moveIn(
 ): Promise<number> {
   const { queue, intake, results, turns, uniqueIds } = tracking;
   const { names, store, clock, options } = queue;
-  if (jobs.some((job) => job.dueAt !== undefined))
-    await queue.readClock(api.session, api.verb, api.timeoutMs);
+  if (jobs.some((job) => job.dueAt !== undefined)) await queue.readClock(api);
   // A mover without the queue's definition has the default window. The stream has the app's.
   const windowMs = moverWindowMs === 0 ? 0 : queue.dedupeWindowMs;
   const arrivals = jobs.map(

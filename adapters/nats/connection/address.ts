@@ -25,3 +25,7 @@ export function tidyUrl(url: string): string {
   const { href, search } = new URL(url);
   return search === "" ? href.replace(/\/$/, "") : href;
 }
+
+/** The cure for an address with `?domain=`. Eddy would store its jobs in another JetStream than it names. */
+export const NO_DOMAIN: string =
+  "Remove it, and connect to a server of that domain, or set default_js_domain on your leaf node";

@@ -1,6 +1,6 @@
 /**
- * Cancelled jobs whose message stays until a worker drops it. A running job keeps its key's turn that way,
- * and a ready one protects an old server. A note leaves each out of the counts, until the sweeper removes it.
+ * Cancelled jobs that still run. Their message stays until the worker drops it, so that they keep their key's
+ * turn. A note leaves each out of the counts, until the sweeper removes it.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { JobRecord } from "../tracking/record.ts";
 
-/** The first token of a note's key. The others are the job's state and its message's sequence. */
+/** The first token of a note's key. The last is the sequence of the job's message. */
 export const STOPPING = "stopping";
 
 export function isStopping(record: JobRecord | undefined): boolean {
@@ -21,17 +21,13 @@ export function isStopping(record: JobRecord | undefined): boolean {
 export async function noteStopping(
   { store }: NatsQueueState,
   api: JetStreamApi,
-  { message, wasHeld }: JobRecord,
+  { message }: JobRecord,
 ): Promise<void> {
-  await store.put(api, `${STOPPING}.${wasHeld ? "held" : "ready"}.${message?.sequence}`, null);
+  await store.put(api, `${STOPPING}.held.${message?.sequence}`, null);
 }
 
-export async function countStopping(
-  { store, names }: NatsQueueState,
-  api: JetStreamApi,
-  state: "held" | "ready",
-): Promise<number> {
-  const keys = await store.keys(api, `${STOPPING}.${state}.*`);
+export async function countStopping({ store, names }: NatsQueueState, api: JetStreamApi): Promise<number> {
+  const keys = await store.keys(api, `${STOPPING}.held.*`);
   const reading = keys.map((key) => getMessage(api, names.jobs, { seq: Number(key.split(".")[2]) }));
   return (await allEnded(reading)).filter(Boolean).length;
 }

@@ -59,7 +59,7 @@ export class Places {
   /** Brings `room` up to date. A claim that pulls too many jobs has to release them, out of their order. */
   async refresh(api: JetStreamApi): Promise<void> {
     const mustRead = this.taken.isStale || this.#readOver !== api.session;
-    await Promise.all([mustRead && this.taken.read(api), this.#queue.needClock(api)]);
+    await Promise.all([mustRead && this.taken.read(api), this.#queue.readClock(api)]);
     this.#readOver = api.session;
     this.taken.keepFresh(api.session, api.timeoutMs);
   }
@@ -131,7 +131,7 @@ export class Places {
       return next && (next.jobs === 0 ? others : [...others, { ...next, lease }]);
     };
     return this.#changes.add("", changed, async (all) => {
-      await queue.needClock(api);
+      await queue.readClock(api);
       await this.taken.update(api, all);
     });
   }

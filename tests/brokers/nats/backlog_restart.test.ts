@@ -14,7 +14,7 @@ const BODIES = ["a", "b", "c", "d"];
 const apps = [];
 afterEach(() => Promise.all(apps.splice(0).map((app) => app.close())));
 
-describe.each(sized(["newest"], ["2.9", "2.10", "newest"]))("nats-server %s", (version) => {
+describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   /** Returns an app, and the number of renewals that it has sent. */

@@ -8,7 +8,7 @@ import { natsEngine } from "../conformance/nats_engine.ts";
 import { conformance } from "../conformance/run.ts";
 
 // Without the index, 2.9 also runs inside Deno, and 2.10 in workerd.
-for (const version of sized(["2.10"], ["2.9", "2.10", "newest"])) {
+for (const version of sized(["2.10"], ["2.10", "newest"])) {
   const indexesAll = version === "2.10";
   conformance(
     natsHarness(async () => {

@@ -13,7 +13,7 @@ const others = cases
   .map(({ name }) => name);
 const leftOut = new Set(sized(others, []));
 
-describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) => {
+describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version) => {
   const harness = natsHarness(async () => {
     const server = await startNats({ version });
     return natsEngine(

@@ -8,7 +8,7 @@ import { conformance } from "../conformance/run.ts";
 
 conformance(
   natsHarness(async () => {
-    const server = await startNats({ version: "2.9" });
+    const server = await startNats();
     return natsEngine(
       (index) => new NatsBroker({ url: server.tcpUrl, index }),
       () => server.stop(),

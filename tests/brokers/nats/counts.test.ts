@@ -18,7 +18,7 @@ const zeroing = (field) => (url) => {
   return socket;
 };
 
-describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) => {
+describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   test.each([

@@ -22,7 +22,7 @@ async function areDuplicates(queue: BrokerQueue, ...ids: string[]) {
   return (await queue.enqueue(crypto.randomUUID(), ids.map(own))).map(({ duplicate }) => duplicate);
 }
 
-describe.each(sized(["2.10"], ["2.9", "2.10", "newest"]))("ids on nats-server %s", (version) => {
+describe.each(sized(["2.10"], ["2.10", "newest"]))("ids on nats-server %s", (version) => {
   const nats = natsWorkers({ version });
 
   /** Resolves when the server has forgotten all ids so far. The probe is no job, whose id could last longer. */

@@ -33,7 +33,7 @@ function asNamed(job) {
   if (job.id === "retrying") return job.retry({ delay: "1h" });
 }
 
-describe.each(sized(["newest"], ["2.9", "newest"]))("nats-server %s", (version) => {
+describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
   const address = () => `${nats.server.url}?keepIds=true`;
   const keeping = (...queues) => appAt(address(), queues);

@@ -5,7 +5,7 @@ import type { BrokerQueue } from "../../../src/broker.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
 
 // Later versions need no message to read their clock.
-const nats = natsForFile(undefined, { version: "2.9" });
+const nats = natsForFile();
 
 async function limit(name: string, max_msgs: number): Promise<void> {
   const { config } = await nats.operator.api<{ config: object }>(`STREAM.INFO.EDDY_JOBS_${name}`);

@@ -8,7 +8,7 @@ const config = `no_auth_user: app
   accounts { HOSTED { users: [{ user: app, password: app }], jetstream { max_streams: 5 } } }`;
 const NO_STREAM = "maximum number of streams";
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version, config });
 
   async function setUp(need) {

@@ -7,7 +7,7 @@ import { untilEmpty } from "./keys/apps.ts";
 const MAX_BATCH = 50;
 const PRIORITIES = ["normal", "high", "low"];
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version, maxRequestBatch: MAX_BATCH });
 
   function newApp() {

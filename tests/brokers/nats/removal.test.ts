@@ -31,7 +31,7 @@ const MOVES = {
   "is redriven": [DEAD, "dead", (queue: Queue) => queue.runNow("child")],
 } as const;
 
-describe.each(sized(["newest"], ["2.9", "newest"]))("on nats-server %s", (version) => {
+describe.each(sized(["newest"], ["2.10", "newest"]))("on nats-server %s", (version) => {
   const nats = natsWorkers({ version });
 
   describe.each(["the clear", "the move"])("with %s interrupted", (interrupted) => {

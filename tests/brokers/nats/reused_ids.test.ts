@@ -11,7 +11,7 @@ import { meteredApp } from "./metered_app.ts";
 
 const AT_END = { dedupeWindow: 0 };
 const nats = natsForFile(undefined, { version: "newest" });
-const SERVERS = { Redis: redisForFile(), NATS: nats, "NATS 2.9": natsForFile(undefined, { version: "2.9" }) };
+const SERVERS = { Redis: redisForFile(), NATS: nats };
 
 function appOn(server, ...queues) {
   return createJobs({ broker: () => server.connect(), queues, schedules: schedules(), log() {} });

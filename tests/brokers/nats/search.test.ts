@@ -14,7 +14,7 @@ const retry = async (queue: Queue) => settle(queue, await take(queue), RETRY);
 const kill = async (queue: Queue) => settle(queue, await take(queue), DEAD);
 const redrive = (queue: Queue) => queue.redrive({ limit: 1 });
 
-describe.each(sized(["2.9"], ["2.9", "newest"]))("a search on nats-server %s", (version) => {
+describe.each(sized(["2.10"], ["2.10", "newest"]))("a search on nats-server %s", (version) => {
   const nats = natsWorkers({ version });
 
   test("finds and signals a job that is retried before each of its requests", async () => {

@@ -16,7 +16,7 @@ function laterAndAway(url) {
   return socket;
 }
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
   const recordsOf = async (name) => (await kindsIn(nats, name)).filter((kind) => kind === "job").length;
 

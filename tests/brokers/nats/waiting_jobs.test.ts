@@ -10,7 +10,7 @@ import { cronOf, fill, meteredApp } from "./metered_app.ts";
 
 const DAY_MS = 86_400_000;
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   async function setUp(options = {}) {

@@ -5,7 +5,7 @@ registerBroker(
   "nats",
   async (stack) => {
     // The oldest supported version. Most other tests have a newer one.
-    const nats = stack.adopt(await startNats({ version: "2.9" }), (one) => one.stop());
+    const nats = stack.adopt(await startNats(), (one) => one.stop());
     return { EDDY_TEST_NATS: nats.url };
   },
   "deno",

@@ -273,7 +273,7 @@ test("a drain that NATS refuses reaches onError", async () => {
   await app.saw("error.store");
 });
 
-test.each(sized(["newest"], ["2.9", "newest"]))(
+test.each(sized(["newest"], ["2.10", "newest"]))(
   "on NATS %s, a queue runs although others have no stream left",
   async (version) => {
     const config =

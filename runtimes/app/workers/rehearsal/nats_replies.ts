@@ -35,7 +35,7 @@ export const openRehearsedNats: OpenRehearsed = (stage) => {
 
 /** Has the members of a connection that the adapter uses. Its queue has one job. */
 class RehearsedConnection {
-  readonly info = { version: "2.11.0" };
+  readonly info = { version: "2.12.0" };
   readonly #stage: Stage;
   readonly #names = queueNamesOf("EDDY", "rehearsal");
   /** By the beginning of their subjects. */

@@ -9,7 +9,7 @@ import { appOn } from "./apps.ts";
 const ORDERED = { limits: { perKey: { ordered: true } } };
 const upTo = (count) => [...Array(count).keys()];
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   async function fillWithDue(work, count, jobAt) {

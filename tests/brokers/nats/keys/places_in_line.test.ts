@@ -7,7 +7,7 @@ import { cronOf, fill, meteredApp } from "../metered_app.ts";
 
 const ORDERED = { limits: { perKey: { ordered: true } } };
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   function setUp(options) {

@@ -22,7 +22,7 @@ const scratch = scratchJobs();
 const rate = { jobs: 1, per: "1d" } as const;
 const NO_WAIT = { budget: { maxWait: 0 } } as const;
 
-describe.each([...sized(["newest"], ["2.9", "newest"])])("nats-server %s", (version) => {
+describe.each([...sized(["newest"], ["2.10", "newest"])])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   /** Returns a queue whose jobs have the first letter of their id as their key. */

@@ -5,7 +5,7 @@ import { natsForFile } from "../../../support/nats_fixture.ts";
 import { until } from "../../../support/until.ts";
 import { appOn } from "./apps.ts";
 
-const nats = natsForFile(undefined, { version: "2.9" });
+const nats = natsForFile();
 
 async function setUp() {
   const starts = [];

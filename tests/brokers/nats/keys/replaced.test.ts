@@ -4,7 +4,7 @@ import { queue } from "../../../../runtimes/app/mod.ts";
 import { natsForFile } from "../../../support/nats_fixture.ts";
 import { appOn } from "./apps.ts";
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   test("after enqueues with `latest` from four connections, one job is ready, and it runs", async () => {

@@ -11,7 +11,7 @@ import { untilEmpty } from "./apps.ts";
 
 const upTo = (count) => [...Array(count).keys()];
 
-describe.each([...sized(["newest"], ["2.9", "newest"])])("nats-server %s", (version) => {
+describe.each([...sized(["newest"], ["2.10", "newest"])])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
   const links = new AsyncDisposableStack();
   afterAll(() => links.disposeAsync());

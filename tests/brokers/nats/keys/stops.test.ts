@@ -256,7 +256,7 @@ const SHORT: Record<keyof typeof LIMITS, string[]> = {
   running: ["release"],
 };
 
-describe.each([...sized(["2.10"], ["2.9", "newest"])])("nats-server %s", (version) => {
+describe.each([...sized(["2.10"], ["2.10", "newest"])])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   test("no job is lost, no key stays stuck, and no place leaks", async () => {

@@ -16,7 +16,7 @@ const SEEDS = Array.from({ length: COUNT }, (_, at) => FIRST + at);
 /** Eight programs run side by side, on a server of their own. The versions take turns. */
 export function testPrograms(generate): void {
   for (const [batch, seeds] of Map.groupBy(SEEDS, (seed) => Math.floor(seed / 8))) {
-    const version = batch % 2 === 0 ? "2.9" : "newest";
+    const version = batch % 2 === 0 ? "2.10" : "newest";
 
     describe(`nats-server ${version}`, () => {
       const nats = natsForFile(undefined, { version });
