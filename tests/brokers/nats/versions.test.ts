@@ -35,7 +35,7 @@ test("an old server is refused by producers, drains and workers", async () => {
   const refusal = /runs nats-server 2\.9\.\d+, which can lose jobs\. Update it to 2\.10\.27 or later/;
   await expect(jobs.enqueue(mails, "hello")).rejects.toThrow(refusal);
   await expect(jobs.drain()).rejects.toThrow(refusal);
-  await expect(jobs.work()).rejects.toThrow(refusal);
+  await expect(jobs.start()).rejects.toThrow(refusal);
 });
 
 test("a cluster of the version that a single server may have is refused", async () => {
