@@ -86,17 +86,11 @@ export function featuresPage(): string {
   return `${written}${MARK}\n\n${featureTable()}\n`;
 }
 
-function cellOf(broker: Broker, isIn: Supports): string {
-  if (isIn(broker)) return "yes";
-  const keeping = broker === BROKERS.NATS && new NatsBroker({ url: "wss://unused.invalid", keepIds: true });
-  return keeping && isIn(keeping) ? "`keepIds`" : "no";
-}
-
 function featureTable(): string {
   const head = ["feature", ...Object.keys(BROKERS)];
   const rows = Object.entries(FEATURES).map(([feature, isIn]) => [
     feature,
-    ...Object.values(BROKERS).map((broker) => cellOf(broker, isIn)),
+    ...Object.values(BROKERS).map((broker) => (isIn(broker) ? "yes" : "no")),
   ]);
   const widths = head.map((title, at) => Math.max(title.length, ...rows.map((row) => row[at]!.length)));
   const table = [head, widths.map((width) => "-".repeat(width)), ...rows].map(

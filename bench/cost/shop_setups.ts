@@ -78,7 +78,7 @@ export async function deploy(setup: Setup, stack: AsyncDisposableStack): Promise
   }
   if (setup.broker === "nats") {
     const nats = stack.use(await startCountingNats('authorization { token: "dev" }'));
-    return { ...(await start(`${nats.url}?keepIds=true`)), used: nats.messages };
+    return { ...(await start(nats.url)), used: nats.messages };
   }
   const shop = await start("");
   return { ...shop, used: async () => Number(await shop.run("curl -f localhost:8787/rows")) };

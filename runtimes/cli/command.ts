@@ -123,7 +123,6 @@ export const BROKER_HELP = `Brokers (--broker, EDDY_BROKER or UPSTASH_REDIS_REST
   wss://HOST          NATS JetStream over WebSocket; for a cluster wss://A,wss://B?replicas=3
                       ?prefix=NAME keeps apps apart
                       ?maxBytes=N sets the size of new streams
-                      ?keepIds=true keeps an id taken as other brokers do
                       ?index=true lets you cancel any new job
   amqp://HOST/VHOST   RabbitMQ, or amqps:// with TLS
 

@@ -15,7 +15,6 @@ import type { Refusal } from "../ids/holders.ts";
 import { windowToKeep, withKeptWindow } from "../ids/kept_ids.ts";
 import { asciiJson, HEADER, type HeaderList, ownHeaders, toNats } from "../messages/envelope.ts";
 import { locationOf, newUid } from "../messages/identity.ts";
-import { mayKeepId } from "../options.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { levelTail, lineTail } from "../streams/names.ts";
 import { isPlainText } from "../tracking/holding.ts";
@@ -34,24 +33,23 @@ export async function moveIn(
   moverWindowMs: number,
 ): Promise<number> {
   const { queue, intake, results, turns, uniqueIds } = tracking;
-  const { names, store, clock, options } = queue;
+  const { names, store, clock } = queue;
   if (jobs.some((job) => job.dueAt !== undefined)) await queue.readClock(api);
   // A mover without the queue's definition has the default window. The stream has the app's.
   const windowMs = moverWindowMs === 0 ? 0 : queue.dedupeWindowMs;
   const arrivals = jobs.map(
     (moved, at): Arrival => ({
       moved,
-      // A reminder moves also where it can get no record, however long its delay is.
       job: { ...moved, saved: undefined, delayMs: moved.dueAt === undefined ? 0 : 1 },
       name: `${id}/${at}`,
-      dedupeWindowMs: mayKeepId(options, moved) ? windowMs : undefined,
+      dedupeWindowMs: windowMs,
     }),
   );
-  const hasState = await intake.ensureStreams(api, arrivals);
+  await intake.ensureStreams(api, arrivals);
   const refused = await refusedArrivals(tracking, api, arrivals);
   const accepted = arrivals.filter((one) => !refused.has(one));
   const now = clock.latest(queue.now());
-  const entries = await allEnded(accepted.map((one) => prepare(queue, api, one, hasState)));
+  const entries = await allEnded(accepted.map((one) => prepare(queue, api, one)));
   const older = await allEnded(
     accepted.map(({ job }) => (job.dedupe ? results.entriesBesideWindow(api, job.id) : [])),
   );
@@ -100,10 +98,9 @@ async function refusedArrivals(
   arrivals: readonly Arrival[],
 ): Promise<Map<Arrival, Refusal>> {
   const asked = arrivals
-    .filter((one) => windowToKeep(queue.options, one) !== undefined)
+    .filter((one) => windowToKeep(one) !== undefined)
     .filter(({ moved }) => moved.diedAt === undefined && !(MEMBER_HEADER in moved.headers));
   if (asked.length === 0) return new Map();
-  takenIds.expectRecords(api);
   await queue.store.catchUp(api);
   const refused = await takenIds.refusedAmong(api, asked);
   const byId = Map.groupBy(asked, ({ job }) => job.id);
@@ -125,13 +122,11 @@ async function prepare(
   { store, options }: NatsQueueState,
   api: JetStreamApi,
   arrival: Arrival,
-  hasState: boolean,
 ): Promise<JobEntry | undefined> {
   const { moved: job, name } = arrival;
-  const windowMs = windowToKeep(options, arrival);
+  const windowMs = windowToKeep(arrival);
   const { saved, signals, wait, key, unique } = job;
-  const isFindable =
-    options.index || windowMs !== undefined || (hasState && job.dedupe && job.dueAt !== undefined);
+  const isFindable = options.index || windowMs !== undefined || (job.dedupe && job.dueAt !== undefined);
   if (!isFindable && isPlainText(saved) && !(signals ?? wait ?? key ?? unique) && !hasTies(job))
     return undefined;
   const first = untracked({ ...job, uid: withKeptWindow(newUid(hashOf(name), job.dedupe), windowMs) });

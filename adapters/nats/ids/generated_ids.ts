@@ -1,5 +1,5 @@
 /**
- * Recognizes the ids that Eddy makes. `keepIds` gives their jobs no record.
+ * Recognizes the ids that Eddy makes. Their jobs usually have no record.
  *
  * @module
  */

@@ -10,7 +10,6 @@ import type { StreamConfig } from "nats.ws";
 import type { Enqueued, NewJob, QueueSettings } from "../../../src/broker.ts";
 import { BrokerRefusedError, InvalidOptionError } from "../../kit/core.ts";
 import { type JetStreamApi, JetStreamError } from "../connection/jetstream_api.ts";
-import { mayKeepId } from "../options.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { NS_PER_MS } from "./config.ts";
 
@@ -90,26 +89,19 @@ export class DedupeWindow {
     this.#readAt = this.#queue.now();
   }
 
-  /** Runs an enqueue. Warns if its result may have depended on a window other than the caller's. */
+  /** Runs an enqueue. Warns if a window longer than the caller's may have kept a job out. */
   async around(
     { dedupeWindowMs: wantedMs, requestTimeoutMs }: QueueSettings,
     jobs: readonly NewJob[],
     enqueuing: Promise<readonly Enqueued[]>,
   ): Promise<readonly Enqueued[]> {
     if (wantedMs === 0 || !jobs.some(({ dedupe }) => dedupe)) return enqueuing;
-    const queue = this.#queue;
     // A failed read must not fail an enqueue that has stored its jobs.
     const [results] = await Promise.all([enqueuing, this.#refresh(requestTimeoutMs).catch(() => {})]);
-    const storedMs = queue.dedupeWindowMs;
+    const storedMs = this.#queue.dedupeWindowMs;
     // A kept id has its own window, as long as its job's record lasts. See `freeIfPastWindow`.
-    const areKept = jobs.every((job) => !job.dedupe || mayKeepId(queue.options, job));
-    if (areKept && storedMs <= DEFAULT_WINDOW_MS) return results;
-    if (storedMs < wantedMs && !areKept) {
-      const fix = "Give the queue's workers and producers the same dedupeWindow";
-      this.#warn(storedMs, wantedMs, `A worker has lowered it, so a duplicate can run. ${fix}`);
-    } else if (storedMs > wantedMs && results.some(({ duplicate }) => duplicate)) {
+    if (storedMs > Math.max(wantedMs, DEFAULT_WINDOW_MS) && results.some(({ duplicate }) => duplicate))
       this.#warn(storedMs, wantedMs, `So a new job can count as a duplicate. ${this.#fix(wantedMs)}`);
-    }
     return results;
   }
 
