@@ -108,17 +108,16 @@ export class Moving {
   /** Returns jobs that wait for their key's turn, or delayed jobs, or else dead letters. */
   async #parked(api: JetStreamApi, limit: number): Promise<Open | undefined> {
     const { names } = this.#state;
-    const waiting = await readLine(names, api, undefined, 1, limit);
+    const waiting = await readLine(names, api, undefined, 1, limit, MAX_MOVED_BYTES);
     const paced = await readPaced(this.#state, api, waiting);
     if (waiting.length > 0) return this.#ofStored(api, names.jobs, [...paced, ...waiting].slice(0, limit));
     const { later } = await listContents(this.#state, api, Infinity);
-    const delayed = await api.newest(
-      names.jobs,
-      later.slice(0, limit).map(({ subject }) => subject),
-    );
-    const found = delayed.filter((one) => one !== undefined);
-    if (found.length > 0) return this.#ofStored(api, names.jobs, found);
-    for await (const page of deadLetters(api, names.dead)) {
+    const delayed = later.slice(0, limit).map(({ subject }) => ({ last_by_subj: subject }));
+    for await (const page of api.pages(names.jobs, delayed)) {
+      const found = page.filter((one) => one !== undefined);
+      if (found.length > 0) return this.#ofStored(api, names.jobs, found);
+    }
+    for await (const page of deadLetters(api, names.dead, limit)) {
       if (page.length > 0) return this.#ofStored(api, names.dead, page.slice(0, limit));
     }
     return undefined;

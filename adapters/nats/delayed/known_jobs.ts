@@ -35,8 +35,6 @@ function lastToken({ subject }: DelayedJob): string {
 export class DelayedJobs {
   /** How many jobs of a level the next listing should have. */
   toList: number = FIRST_LISTED;
-  /** True if the last jobs that came due were many and small. */
-  areSmall = false;
   /** How many jobs of a level the next move may have. It outlasts the connection. */
   maxMoved: number = MAX_MOVED;
   readonly #subjects = new Set<string>();
@@ -82,7 +80,6 @@ export class DelayedJobs {
 
   /** Forgets all jobs, so that they are listed again. */
   clear(): void {
-    this.areSmall = false;
     this.#subjects.clear();
     this.#levels = [[], [], []];
     this.#listedUntil = [0, 0, 0];

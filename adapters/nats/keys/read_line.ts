@@ -6,12 +6,14 @@
  */
 
 import { allEnded } from "../../kit/core.ts";
-import { getMessage, MAX_READS } from "../connection/batched_requests.ts";
+import { getMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { lineTail, type QueueNames } from "../streams/names.ts";
 
 /** The number of requests while the messages' sizes and distances are unknown. */
 const FIRST_READS = 8;
+/** More guesses at once would mostly return the same messages. */
+export const MAX_GUESSES = 40;
 
 /** The line has no message from `seq` on, until `next`. */
 interface Reply {
@@ -52,7 +54,7 @@ export async function readLine(
     const usualGap = gaps.sort((a, b) => a - b)[(gaps.length - 1) >> 1] ?? 1;
     const bytes = replies.reduce((sum, { next }) => sum + (next?.data.length ?? 0), 1);
     const fitting = Math.max(0, Math.ceil(((maxBytes - bytes) * replies.length) / bytes));
-    asked = guesses(replies, end, count - found.length, usualGap).slice(0, Math.min(MAX_READS, fitting));
+    asked = guesses(replies, end, count - found.length, usualGap).slice(0, Math.min(MAX_GUESSES, fitting));
   }
   return found.slice(0, count);
 }
