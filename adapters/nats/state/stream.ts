@@ -43,11 +43,6 @@ export async function ensureStateStream(
   return config;
 }
 
-/** True if the error stays until an operator grants a permission, raises a limit or changes the stream. */
-export function isRefusal(error: unknown): error is Error {
-  return error instanceof BrokerRefusedError || (error instanceof JetStreamError && error.isLimit);
-}
-
 function stateStream({ state, stateSubject, news }: QueueNames, jobs: StreamConfig): NewStream {
   return {
     name: state,
