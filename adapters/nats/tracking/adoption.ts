@@ -1,0 +1,279 @@
+/**
+ * Gives records to the jobs that an earlier release stored with an id, but without a record.
+ *
+ * A pass reads the queue's streams once, oldest first. Any client may continue it from its stored progress, and
+ * may repeat each step. A queue that this release has created needs no pass.
+ *
+ * Such a job's message stays plain, and its record only points to it until a worker takes it over. Otherwise a
+ * worker of 0.11.0, which copies the message without reading the record, would make the job stale. If that
+ * worker leaves the record without its message, the pass goes on to the stream's end to find the copy.
+ *
+ * @module
+ */
+import type { StreamInfo } from "nats.ws";
+import type { Settlement } from "../../../src/broker.ts";
+import { allEnded, BrokerError, BrokerRefusedError, SEED_HEADER } from "../../kit/core.ts";
+import { getMessage, removeMessage } from "../connection/batched_requests.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import { isOccurrenceId } from "../ids/generated_ids.ts";
+import { hasKeptId } from "../ids/kept_ids.ts";
+import { type Envelope, readEnvelope } from "../messages/envelope.ts";
+import { hasOwnId, type Identity, identifyDelivered, identifyStored, uidOf } from "../messages/identity.ts";
+import { type PulledJob, storedMs } from "../messages/pulled_job.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import { walk } from "../streams/walk.ts";
+import type { Holding } from "./holding.ts";
+import { adopted, type JobRecord, jobRecordKey } from "./record.ts";
+
+const IDS_METADATA = "eddy.ids";
+/** The metadata of a new jobs' stream. An older stream has the progress of its pass there, or nothing. */
+export const NEW_QUEUE_METADATA: Readonly<Record<string, string>> = { [IDS_METADATA]: "kept" };
+const PROGRESS_KEY = "adoption";
+const SAVE_EVERY_MS = 500;
+/** After the pass, workers read new messages for this long, because a deploy leaves old programs running. */
+const DEPLOY_MS = 3_600_000;
+
+interface Progress {
+  /** The first unread sequence of each stream. */
+  readonly jobs: number;
+  readonly dead: number;
+  /** When the pass reached the streams' ends, in Unix milliseconds of the server's clock. 0 until then. */
+  readonly doneAt: number;
+}
+
+const START: Progress = { jobs: 1, dead: 1, doneAt: 0 };
+
+/** How a slice of the pass has ended. `blocked` means that the queue cannot get a state stream. */
+type SliceEnd = "atEnd" | "outOfTime" | "blocked";
+
+export class Adoption {
+  readonly #queue: NatsQueueState;
+  /** Undefined unless an earlier release has created the queue. */
+  #progress: Progress | undefined;
+  /** True if the stream's metadata says that the pass is done. */
+  #isMarked = false;
+  #mayUpdateStream = true;
+  #slice: Promise<SliceEnd> | undefined;
+
+  constructor(queue: NatsQueueState) {
+    this.#queue = queue;
+  }
+
+  /** True if each job with an id has a record. */
+  get isDone(): boolean {
+    return this.#progress?.doneAt !== 0;
+  }
+
+  get needsUpkeep(): boolean {
+    if (this.#progress === undefined) return false;
+    const { clock } = this.#queue;
+    return !this.isDone || clock.earliest(this.#queue.now()) < this.#progress.doneAt + DEPLOY_MS;
+  }
+
+  /** Call with each description of the jobs' stream. */
+  read({ config }: StreamInfo): void {
+    const text = config.metadata?.[IDS_METADATA];
+    const [jobs = 1, dead = 1, doneAt = 0] = text?.match(/\d+/g)?.map(Number) ?? [];
+    this.#isMarked = doneAt > 0;
+    if (text === NEW_QUEUE_METADATA[IDS_METADATA]) this.#progress = undefined;
+    else this.#advance({ jobs, dead, doneAt });
+  }
+
+  /** True for the message of a job that has a record only if it gets one here. */
+  takes(envelope: Envelope): boolean {
+    return envelope.turn === undefined && this.#lacksWindow(envelope);
+  }
+
+  /**
+   * Call before an answer that relies on all records. Returns false if the queue cannot get a state stream.
+   *
+   * @throws {BrokerError} if the request's time is over first.
+   */
+  async finish(api: JetStreamApi): Promise<boolean> {
+    if (!this.isDone) await this.#load(api);
+    return this.isDone || this.catchUp(api);
+  }
+
+  /** Like `finish`, and also reads the messages that have come since the pass. */
+  async catchUp(api: JetStreamApi): Promise<boolean> {
+    const { name } = this.#queue;
+    const until = this.#queue.now() + api.timeoutMs / 2;
+    // A slice that has begun before this call may end too early.
+    await Promise.allSettled([this.#slice]);
+    do {
+      const end = await this.#nextSlice(api);
+      if (end !== "outOfTime") return end === "atEnd";
+    } while (this.#queue.now() < until);
+    const why = `Eddy is still reading the ids of the jobs that an earlier release stored in queue ${name}`;
+    const message = `Cannot ${api.verb} yet: ${why}. Try again, which continues that work`;
+    throw new BrokerError("nats", api.verb, message, { unchanged: true });
+  }
+
+  /** Continues the pass for a worker or drain, until `isOver` returns true. */
+  async keepUp(api: JetStreamApi, isOver: () => boolean): Promise<void> {
+    await this.#load(api);
+    if (this.isDone && !this.#isMarked) await this.#saveInMetadata(api);
+    while (this.needsUpkeep && (await this.#nextSlice(api)) === "outOfTime") if (isOver()) return;
+  }
+
+  /** Gives claimed jobs the records that their takeover looks for. Never rejects: they can run without. */
+  async claimed(messages: readonly PulledJob[], timeoutMs: number): Promise<void> {
+    const taken = messages.filter(({ envelope, isTakenOver }) => !isTakenOver && this.takes(envelope));
+    if (taken.length === 0) return;
+    for (const message of taken) message.mayHaveSignals = true;
+    const connecting = this.#queue.api("claim", timeoutMs);
+    await Promise.allSettled(
+      taken.map(async (one) => this.#adopt(await connecting, identifyDelivered(one), storedMs(one.info))),
+    );
+  }
+
+  /** Call when a parked message was copied to this sequence. Never rejects: `catchUp` finds the copy too. */
+  async copied(api: JetStreamApi, original: StoredMessage, seq: number): Promise<void> {
+    if (!this.takes(readEnvelope(original.headers))) return;
+    await getMessage(api, this.#queue.names.jobs, { seq })
+      .then((copy) => copy && this.#adoptStored(api, copy))
+      .catch(() => {});
+  }
+
+  /** Makes the verdicts that end old jobs keep their ids for the queue's window. A new job's uid says that. */
+  withWindows(
+    settlements: readonly Settlement[],
+    holding: Holding,
+    workerWindowMs: number,
+  ): readonly Settlement[] {
+    const { leases, dedupeWindowMs } = this.#queue;
+    if (this.#progress === undefined || workerWindowMs === 0) return settlements;
+    const now = this.#queue.now();
+    return settlements.map((settlement) => {
+      const { delivery, verdict } = settlement;
+      const held = leases.find(delivery, now);
+      if (typeof held === "string" || (verdict.kind !== "ack" && verdict.kind !== "dead")) return settlement;
+      if (!holding.recordOf(held) || !this.#lacksWindow(held.message.envelope)) return settlement;
+      const keepIdMs = Math.max(verdict.keepIdMs ?? 0, dedupeWindowMs);
+      return { delivery, verdict: { ...verdict, keepIdMs } };
+    });
+  }
+
+  /** True for a job whose id this release would have kept. Other programs' messages have no header of Eddy's. */
+  #lacksWindow(envelope: Envelope): boolean {
+    const { id, request, enqueuedAt, unique, headers } = envelope;
+    if (this.#progress === undefined || id === undefined || (request ?? enqueuedAt) === undefined)
+      return false;
+    const uid = uidOf(envelope, 0, 0);
+    const isForeign = /^seq:\d+$/.test(id) || "source-subject" in headers;
+    const isEddys = id === headers[SEED_HEADER] || isOccurrenceId(id);
+    return hasOwnId(uid) && !hasKeptId(uid) && !unique && !isForeign && !isEddys;
+  }
+
+  /** Callers that come meanwhile share the slice. */
+  #nextSlice(api: JetStreamApi): Promise<SliceEnd> {
+    this.#slice ??= this.#readSlice(api).finally(() => {
+      this.#slice = undefined;
+    });
+    return this.#slice;
+  }
+
+  /** Reads on for a quarter of the request's time. */
+  async #readSlice(api: JetStreamApi): Promise<SliceEnd> {
+    const queue = this.#queue;
+    const { names } = queue;
+    const until = queue.now() + api.timeoutMs / 4;
+    const [jobs, dead] = await Promise.all([
+      queue.describe(api),
+      api.streamInfo(names.dead),
+      this.#load(api),
+    ]);
+    const ends = { jobs: jobs.state.last_seq + 1, dead: dead.state.last_seq + 1 };
+    const unread = (stream: "jobs" | "dead"): number => this.#progress?.[stream] ?? Infinity;
+    if (this.#progress === undefined) return "atEnd";
+    let savedAt = queue.now();
+    let hasRead = false;
+    // A job that dies meanwhile is met among the dead letters.
+    for (const stream of ["jobs", "dead"] as const) {
+      let next = ends[stream];
+      for await (const page of walk(api, names[stream], ">", unread(stream))) {
+        const taken = page.filter(({ headers }) => this.takes(readEnvelope(headers)));
+        await queue.store.headroom.check(
+          api,
+          taken.map(() => ({ payload: "" })),
+        );
+        if ((await allEnded(taken.map((one) => this.#adoptStored(api, one)))).includes(false))
+          return "blocked";
+        this.#advance({ [stream]: (page.at(-1) as StoredMessage).sequence + 1 });
+        hasRead = true;
+        if (queue.now() >= until) {
+          next = unread(stream);
+          break;
+        }
+        if (queue.now() < savedAt + SAVE_EVERY_MS) continue;
+        await this.#save(api);
+        savedAt = queue.now();
+      }
+      this.#advance({ [stream]: next });
+    }
+    const isAtEnd = unread("jobs") >= ends.jobs && unread("dead") >= ends.dead;
+    const isNewlyDone = isAtEnd && !this.isDone;
+    if (isNewlyDone) this.#advance({ doneAt: Math.floor(await queue.serverNow(api)) });
+    if (hasRead || isNewlyDone) await this.#save(api);
+    return isAtEnd ? "atEnd" : "outOfTime";
+  }
+
+  #adoptStored(api: JetStreamApi, stored: StoredMessage): Promise<boolean> {
+    return this.#adopt(api, identifyStored(this.#queue.names, stored), stored.storedAt);
+  }
+
+  /** Returns false if the queue cannot get a state stream. */
+  async #adopt(api: JetStreamApi, identity: Identity, storedAt: number): Promise<boolean> {
+    const { store } = this.#queue;
+    if (!(await store.isAvailable(api))) return false;
+    const change = (record: JobRecord | undefined): JobRecord | undefined =>
+      adopted(record, identity, storedAt, this.#queue.dedupeWindowMs);
+    const entry = await store.update(api, jobRecordKey(identity), change, null);
+    // This is a copy that the cancel has missed. It could outlast the tombstone, and then run.
+    if (entry?.value.state === "cancelled")
+      await removeMessage(api, identity.location.stream, identity.location.sequence);
+    return true;
+  }
+
+  #advance({ jobs = 1, dead = 1, doneAt = 0 }: Partial<Progress>): void {
+    const known = this.#progress ?? START;
+    this.#progress = {
+      jobs: Math.max(known.jobs, jobs),
+      dead: Math.max(known.dead, dead),
+      doneAt: known.doneAt || doneAt,
+    };
+  }
+
+  async #load(api: JetStreamApi): Promise<void> {
+    const { store } = this.#queue;
+    const entry = await store.ifPermitted(api, () => store.read<Progress>(api, PROGRESS_KEY));
+    if (entry !== undefined && this.#progress !== undefined) this.#advance(entry.value);
+  }
+
+  /** The metadata serves a queue without a state stream, and tells each `open` that the pass is done. */
+  async #save(api: JetStreamApi): Promise<void> {
+    const { store } = this.#queue;
+    const merged = (stored: Progress = START): Progress | undefined => {
+      this.#advance(stored);
+      return this.#progress;
+    };
+    if (store.exists) await store.update(api, PROGRESS_KEY, merged);
+    if (!store.exists || (this.isDone && !this.#isMarked)) await this.#saveInMetadata(api);
+  }
+
+  /** A client needs no permission for this. */
+  async #saveInMetadata(api: JetStreamApi): Promise<void> {
+    if (!this.#mayUpdateStream) return;
+    const { config } = await this.#queue.describe(api);
+    if (this.#progress === undefined) return;
+    const { jobs, dead, doneAt } = this.#progress;
+    const metadata = { ...config.metadata, [IDS_METADATA]: `jobs ${jobs}, dead ${dead}, done at ${doneAt}` };
+    try {
+      await api.ask(`STREAM.UPDATE.${config.name}`, { ...config, metadata });
+      this.#isMarked = doneAt > 0;
+    } catch (error) {
+      if (!(error instanceof BrokerRefusedError)) throw error;
+      this.#mayUpdateStream = false;
+    }
+  }
+}
