@@ -9,7 +9,7 @@ import { localWorkerOf } from "../job/local_workers.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep, withDeadline } from "../util/async.ts";
 
-/** How often a request is sent before the producer gives up. The broker knows a repeated one by its id. */
+/** How often a request may fail before the producer gives up. The broker knows a repeated one by its id. */
 const TRIES = 3;
 /** The most bytes of bodies in one request, unless a single job has more. */
 export const MAX_REQUEST_BYTES = 1_000_000;
@@ -74,10 +74,18 @@ export async function withRetries(
   isShared = false,
 ): Promise<Sent> {
   let last = first;
-  for (let tries = 1; tries < TRIES && "error" in last && !last.isFinal; tries += 1) {
-    await sleep(to.platform, brokerBackoffMs(tries, to.platform.random()));
+  for (let failures = 0; "error" in last && !last.isFinal; ) {
+    if (!hasProgressed(last.error)) {
+      if (++failures === TRIES) break;
+      await sleep(to.platform, brokerBackoffMs(failures, to.platform.random()));
+    }
     const next = await sendOnce(to, request, isShared);
     last = "error" in next ? { ...next, unchanged: next.unchanged && last.unchanged } : next;
   }
   return last;
+}
+
+/** True if a try has only run out of time. It has stored some jobs, and the next one goes on from there. */
+function hasProgressed(error: Error): boolean {
+  return "hasProgressed" in error;
 }

@@ -15,12 +15,8 @@ interface OrderedJob {
   readonly dedupeWindowMs?: number | undefined;
 }
 
-export interface AwaitedJobs {
-  /** The jobs that must be stored before the next job of their key is sent. */
-  readonly jobs: ReadonlySet<OrderedJob>;
-  /** Each of them takes a round trip. From this time on, the rest are sent together, or the call would fail. */
-  readonly until: number;
-}
+/** The jobs that must be stored before the next job of their key is sent. */
+export type AwaitedJobs = ReadonlySet<OrderedJob> & { jobs: ReadonlySet<OrderedJob>; until: number };
 
 /** An enqueue's place among those that overlap. */
 export interface PlaceInOrder {
@@ -50,16 +46,15 @@ export async function mayBeOvertaken(
   api: JetStreamApi,
   jobs: readonly OrderedJob[],
 ): Promise<AwaitedJobs> {
-  // A verdict with follow-ups may be a drain's last, which has little time.
-  const until = queue.now() + api.timeoutMs / (api.verb === "enqueue" ? 2 : 10);
+  const wrap = (jobs: Set<OrderedJob>): AwaitedJobs => Object.assign(jobs, { jobs, until: Infinity });
   const inLines = jobs.filter(({ job }) => job.key !== undefined && !(job.delayMs > 0));
   const followed = [...Map.groupBy(inLines, ({ job }) => job.key).values()].flatMap((line) =>
     line.slice(0, -1),
   );
-  if (followed.length === 0) return { jobs: new Set(), until };
+  if (followed.length === 0) return wrap(new Set());
   // A stream drops messages while its leader changes.
   const mayBeDropped = api.session.isClustered && (await queue.throttle.ledger.read(api))?.perKey?.ordered;
-  return { jobs: new Set(mayBeDropped ? followed : await withFreedIds(queue, api, followed)), until };
+  return wrap(new Set(mayBeDropped ? followed : await withFreedIds(queue, api, followed)));
 }
 
 /** The server first takes these jobs for duplicates. With a window of 0, they have a new message id at once. */
@@ -74,20 +69,19 @@ async function withFreedIds(
   return asked.filter((_, at) => freed[at] !== undefined);
 }
 
-/** Yields the indexes of the jobs that can be sent together. Keys share their rounds. */
-export function* inRounds(
-  queue: NatsQueueState,
-  jobs: readonly OrderedJob[],
-  awaited?: AwaitedJobs,
-): Generator<number[]> {
-  if (!awaited?.jobs.size) return yield [...jobs.keys()];
+/** Returns the indexes of the jobs that can be sent together, round by round. Keys share their rounds. */
+export function roundsOf(jobs: readonly OrderedJob[], awaited?: AwaitedJobs): number[][] {
+  if (!awaited?.size && jobs.length > 0) return [[...jobs.keys()]];
   const roundOfKey = new Map<string | undefined, number>();
   const byRound = Map.groupBy(jobs.keys(), (at) => {
     const one = jobs[at] as OrderedJob;
     const round = roundOfKey.get(one.job.key) ?? 0;
-    if (awaited.jobs.has(one)) roundOfKey.set(one.job.key, round + 1);
+    if (awaited?.has(one)) roundOfKey.set(one.job.key, round + 1);
     return round;
   });
-  const rounds = [...byRound.values()];
-  while (rounds.length > 0) yield rounds.splice(0, queue.now() < awaited.until ? 1 : Infinity).flat();
+  return [...byRound.values()];
+}
+
+export function inRounds(_: NatsQueueState, jobs: readonly OrderedJob[], awaited?: AwaitedJobs): number[][] {
+  return roundsOf(jobs, awaited);
 }
