@@ -11,19 +11,14 @@ import { startNats } from "../support/nats_server.ts";
 
 const DENYING = 'permissions { publish { deny: "eddy.jobs.*.state.drain" } }';
 const users = `authorization { users: [{ user: all, password: p }, { user: old, password: p, ${DENYING} }] }`;
-const [redis, nats, oldNats] = await Promise.all([
-  startRedisOverHttp(),
-  startNats({ config: users }),
-  startNats(),
-]);
-afterAll(() => Promise.all([redis.stop(), nats.stop(), oldNats.stop()]));
+const [redis, nats] = await Promise.all([startRedisOverHttp(), startNats({ config: users })]);
+afterAll(() => Promise.all([redis.stop(), nats.stop()]));
 afterEach(() => setSystemTime());
 
 const natsAs = (user: string) => () => new NatsBroker({ url: nats.url, user, password: "p" });
 const BROKERS = {
   redis: () => redis.connect(),
   nats: natsAs("all"),
-  "nats 2.9": () => new NatsBroker({ url: oldNats.url }),
 };
 
 let names = 0;

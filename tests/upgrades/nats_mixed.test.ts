@@ -142,12 +142,12 @@ for (const farJobs of sized([], [FAR_JOBS, MANY_FAR_JOBS]))
   );
 
 for (const [version, farJobs] of [
-  ["2.9", FAR_JOBS],
+  ["2.10", FAR_JOBS],
   ["newest", MANY_FAR_JOBS],
   ...sized(
     [],
     [
-      ["2.9", MANY_FAR_JOBS],
+      ["2.10", MANY_FAR_JOBS],
       ["newest", FAR_JOBS],
     ],
   ),

@@ -90,5 +90,5 @@ export function keyOfLine(subject: string): string | undefined {
 export const PAUSED_TAIL = ".state.paused";
 /** The end of the subject for the note of the last drain. */
 export const DRAIN_TAIL = ".state.drain";
-/** The end of the subject for the message that has the server's time. */
+/** The end of the subject for a scratch message. Earlier releases read the server's time from it. */
 export const CLOCK_TAIL = ".state.clock";

@@ -77,12 +77,10 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     expect(sent.renewals).toBeGreaterThan(0);
   });
 
-  // A worker on 2.9 does not know the server's time, so it takes each job for an old one.
-  if (version !== "2.9")
-    test("a new job is not renewed early", async () => {
-      const work = queue("new").handle(() => Bun.sleep(1_000), { lease: "10m" });
-      const { jobs, sent } = await filled(work, ["a"]);
-      expect(await jobs.drain()).toMatchObject({ acked: 1 });
-      expect(sent.renewals).toBe(0);
-    });
+  test("a new job is not renewed early", async () => {
+    const work = queue("new").handle(() => Bun.sleep(1_000), { lease: "10m" });
+    const { jobs, sent } = await filled(work, ["a"]);
+    expect(await jobs.drain()).toMatchObject({ acked: 1 });
+    expect(sent.renewals).toBe(0);
+  });
 });

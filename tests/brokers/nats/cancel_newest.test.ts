@@ -4,9 +4,9 @@ import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { until } from "../../support/until.ts";
 
-test.each(["2.9", "2.10"] as const)("on %s, cancelling the newest job hides no other", async (version) => {
+test("cancelling the newest job hides no other", async () => {
   await using stack = new AsyncDisposableStack();
-  const server = stack.adopt(await startNats({ version }), (one) => one.stop());
+  const server = stack.adopt(await startNats(), (one) => one.stop());
   const broker = stack.adopt(new NatsBroker({ url: server.url, index: true }), (one) => one.close());
   const queue = broker.queue("mails", { leaseMs: 60_000, requestTimeoutMs: 9_000, dedupeWindowMs: 1_000 });
   await queue.open();

@@ -7,7 +7,7 @@ import { EXPECTED, natsHarness } from "../conformance/harnesses.ts";
 import { natsEngine } from "../conformance/nats_engine.ts";
 import { conformance } from "../conformance/run.ts";
 
-// Without the index, 2.9 also runs inside Deno, and 2.10 in workerd.
+// Without the index, 2.10 runs inside Deno and in workerd.
 for (const version of sized(["2.10"], ["2.10", "newest"])) {
   const indexesAll = version === "2.10";
   conformance(

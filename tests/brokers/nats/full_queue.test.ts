@@ -128,7 +128,7 @@ describe("the newest server", () => {
   });
 });
 
-describe.each(["2.9", "newest"])("nats-server %s", (version) => {
+describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   test("a key goes on after its full queue was cleared", async () => {

@@ -1,7 +1,4 @@
-/**
- * Tests a pull without a response: nats-server 2.9 forgets a pull that arrives while its consumer is being
- * created.
- */
+/** Tests a pull to which the server never responds. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { ids, idsOf, put, take } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";

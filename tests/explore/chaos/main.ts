@@ -4,7 +4,6 @@
  *
  * @module
  */
-import type { NatsVersion } from "../../support/nats_server.ts";
 import { runScript } from "../../support/script.ts";
 import { runClusterChaos } from "./cluster/run.ts";
 import { ADAPTERS, type AdapterName } from "./engines.ts";
@@ -30,8 +29,8 @@ async function onEach(
   return lines.length === 0 ? 0 : 1;
 }
 
-async function cluster(version: NatsVersion): Promise<0 | 1> {
-  const options = { version, jobs: 20_000, leaderKills: 12 };
+async function cluster(): Promise<0 | 1> {
+  const options = { jobs: 20_000, leaderKills: 12 };
   const { problems, ...report } = await runClusterChaos(options);
   const counts = JSON.stringify({ ...options, ...report }, (_, one) =>
     Array.isArray(one) ? one.length : one,
@@ -50,11 +49,7 @@ await runScript({
     adapter: { kind: "choice", of: ADAPTERS, help: "the engine; without it one after the other" },
     families: { kind: "switch", help: "run jobs with signals and children, on sqlite, redis and postgres" },
     workflows: { kind: "switch", help: "run workflows with undo, children and large values" },
-    cluster: {
-      kind: "choice",
-      of: ["2.10", "newest"],
-      help: "run steps on three such NATS servers",
-    },
+    cluster: { kind: "switch", help: "run steps on a cluster of three NATS servers" },
     seconds: { kind: "count", unit: "seconds", least: 1, default: 120, help: "how long the faults last" },
     workers: { kind: "count", unit: "", least: 1, default: 3, help: "how many workers, where there are any" },
     producers: { kind: "count", unit: "", least: 1, default: 2, help: "how many producers" },
@@ -67,7 +62,7 @@ await runScript({
   },
   async run({ flags }) {
     const { seconds, workers, producers, seed = 1 + (Date.now() % 1_000_000) } = flags;
-    if (flags.cluster !== undefined) return await cluster(flags.cluster as NatsVersion);
+    if (flags.cluster) return await cluster();
     const options = { only: flags.adapter, seconds, seed, workers, producers };
     if (flags.families) return await onEach(FAMILY_ADAPTERS, runFamilies, options);
     if (flags.workflows) return await onEach(ADAPTERS, runWorkflows, options);

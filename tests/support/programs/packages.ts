@@ -68,8 +68,9 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     release: "trixie",
     loader: LOADER,
   },
-  // The oldest version that Eddy supports.
+  // Only for the test that Eddy refuses it.
   "nats-server-2.9": nats("2.9", "bookworm", /\bv?2\.9\./),
+  // The oldest version that Eddy supports.
   "nats-server-2.10": nats("2.10", "trixie", /\bv?2\.\d\d\./),
   // The version that Debian unstable has on the day of installation, with the C library that it needs.
   "nats-server-newest": {

@@ -15,9 +15,8 @@ import { appOn } from "./apps.ts";
 
 /** Versions, and their numbers of nodes. */
 export const SETUPS = [
-  ["2.9", 1],
+  ["2.10", 1],
   ["newest", 1],
-  ["2.10", 3],
   ["newest", 3],
 ] as const;
 

@@ -25,8 +25,7 @@ async function setUp() {
     consumer,
     enqueue: (body, options) => one.enqueue(work, body, options),
     cancel: (id) => one.cancel(work, id),
-    pull: (request = { batch: 1 }) =>
-      nats.operator.nc.request(`$JS.API.CONSUMER.MSG.NEXT.${consumer}`, JSON.stringify(request), once),
+    pull: () => nats.operator.nc.request(`$JS.API.CONSUMER.MSG.NEXT.${consumer}`, '{"batch":1}', once),
     async start() {
       draining = one.drain({ budget: { maxJobs: 1 } });
       await until("the job runs", () => starts.length > 0);
@@ -45,18 +44,7 @@ async function setUp() {
 
 const nak = ({ reply }) => nats.operator.publish(reply, "-NAK");
 
-test("2.9 steps back, and delivers its newest job as new, if no pull can take a redelivery", async () => {
-  const { enqueue, pull, start, finish } = await setUp();
-  await enqueue("of a crashed worker");
-  const crashed = await pull();
-  await enqueue("keyed", { key: "a" });
-  await start();
-  await nak(crashed);
-  await pull({ batch: 1, max_bytes: 1 });
-  await finish(3);
-});
-
-test("a consumer that has lost its state repeats a redelivery, as a new leader on 2.10 can", async () => {
+test("a consumer that has lost its state repeats a redelivery", async () => {
   const { consumer, enqueue, pull, start, finish } = await setUp();
   await enqueue("keyed", { key: "a" });
   await nak(await pull());

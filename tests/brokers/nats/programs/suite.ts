@@ -29,7 +29,6 @@ export function testPrograms(generate): void {
           program,
           isFar ? await farAway(nats.server.url, stack, 6) : nats.server.url,
           `seed-${seed}`,
-          version,
         );
       };
       test.concurrent.each(seeds)("the program of SEED=%d agrees", agrees, 600_000);

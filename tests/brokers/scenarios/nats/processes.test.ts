@@ -1,4 +1,4 @@
-/** Runs the scenarios on NATS with Bun, Deno and Node. Each runtime gets another version of the server. */
+/** Runs the scenarios on NATS with Bun, Deno and Node, on the oldest server and on the newest. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { DENO, ROOT } from "../../../hosts/deno/process.ts";
@@ -23,7 +23,7 @@ const RUNTIMES = [
   ["bun", "2.10", "drains", [process.execPath]],
   [
     "deno",
-    "2.9",
+    "2.10",
     "a long-lived worker",
     [DENO, "run", "--allow-net=127.0.0.1", "--allow-read", "--allow-env"],
   ],

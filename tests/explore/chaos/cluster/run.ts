@@ -10,7 +10,6 @@ import { job } from "../../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import type { BrokerQueue } from "../../../../src/broker.ts";
 import { NatsCluster } from "../../../support/nats_cluster.ts";
-import type { NatsVersion } from "../../../support/nats_server.ts";
 import { check, type Findings, range } from "./ledger.ts";
 
 const WORKERS = 3;
@@ -29,7 +28,6 @@ const VICTIMS: readonly [stream: string, consumer?: string][] = [
 ];
 
 export interface ClusterChaos {
-  readonly version: NatsVersion;
   readonly jobs: number;
   /** They are spread evenly over the jobs. */
   readonly leaderKills: number;
@@ -40,12 +38,12 @@ export interface ClusterReport extends Findings {
   readonly problems: readonly string[];
 }
 
-export async function runClusterChaos({ version, jobs, leaderKills }: ClusterChaos): Promise<ClusterReport> {
+export async function runClusterChaos({ jobs, leaderKills }: ClusterChaos): Promise<ClusterReport> {
   const folder = mkdtempSync(join(tmpdir(), "eddy-cluster-"));
   const path = join(folder, "ledger");
   writeFileSync(path, "");
   const read = (): string => readFileSync(path, "utf8");
-  const cluster = await NatsCluster.start(version);
+  const cluster = await NatsCluster.start();
   const broker = new NatsBroker({ url: cluster.urls, replicas: 3 });
   const command = [process.execPath, join(import.meta.dir, "worker_main.ts"), path, ...cluster.urls];
   const spawn = () => Bun.spawn(command, { stdin: "pipe", stderr: "ignore" });
