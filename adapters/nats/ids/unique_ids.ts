@@ -106,6 +106,16 @@ export class UniqueIds {
     await this.add(api, id, { uid, sequence: 0 });
   }
 
+  /**
+   * Removes an id's note if all of its jobs have ended. Call before a job without `unique` takes the id.
+   * Otherwise the next job with `unique` trusts the note, and overlooks that job.
+   */
+  async forgetEnded(api: JetStreamApi, id: string): Promise<void> {
+    const { store } = this.#queue;
+    const note = await store.read<ListedJob[]>(api, noteKey(id));
+    if (note && (await this.#unfinished(api, id, note.value)).length === 0) await store.remove(api, note);
+  }
+
   /** Returns the records of an id's jobs that wait or run. */
   async jobsOf(api: JetStreamApi, id: string): Promise<JobEntry[]> {
     return this.#unfinished(api, id, await this.#note(api, id));
