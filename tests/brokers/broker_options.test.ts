@@ -204,6 +204,8 @@ const NUMBERS: readonly (readonly [string, object, string])[] = [
     "Invalid verifyEveryMs 0 to use the Redis broker: expected a whole number, 1 or more",
   ],
   ["nats", { ...NATS, keepIds: "true" }, "Invalid keepIds (a string)"],
+  ["nats", { ...NATS, keepIds: false }, "expected true. Ids are always kept on NATS, so remove keepIds"],
+  ["nats", { url: "ws://a?keepIds=false" }, "Ids are always kept on NATS, so remove keepIds"],
   ["nats", { ...NATS, connectTimeoutMs: "5" }, "Invalid connectTimeoutMs (a string)"],
   [
     "nats",

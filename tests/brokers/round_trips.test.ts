@@ -22,7 +22,7 @@ const [redis, nats] = await Promise.all([startRedisOverHttp(), startNats()]);
 afterAll(() => Promise.all([redis.stop(), nats.stop(), trips[Symbol.dispose]()]));
 const BROKERS = {
   Redis: () => redis.connect(),
-  NATS: () => new NatsBroker({ url: nats.url, keepIds: true, openWebSocket: trips.openWebSocket }),
+  NATS: () => new NatsBroker({ url: nats.url, openWebSocket: trips.openWebSocket }),
 };
 
 let apps = 0;

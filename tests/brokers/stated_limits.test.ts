@@ -18,7 +18,7 @@ const CENTURY = 36_500;
 
 async function natsWithDefaultPayload() {
   const server = await startNats({ maxPayload: MIB });
-  return { connect: () => new NatsBroker({ url: server.url, keepIds: true }), stop: () => server.stop() };
+  return { connect: () => new NatsBroker({ url: server.url }), stop: () => server.stop() };
 }
 
 /** Returns a text whose JSON has so many characters. */

@@ -88,8 +88,8 @@ test.each([
   ["ws://a?prefix=a.b", "prefix=a.b. Use 1 to 60 characters"],
   ["ws://a?prefix=shop,ws://b?prefix=blog", "prefix has two values"],
   ["ws://a?storage=disk", "storage=disk. Use ?storage=file or ?storage=memory"],
-  ["ws://a?keepIds=1", "keepIds=1. Use ?keepIds=true or ?keepIds=false"],
-  ["nats://a?keepIds", "keepIds=. Use ?keepIds=true or ?keepIds=false"],
+  ["ws://a?keepIds=false", "keepIds=false. Ids are always kept on NATS, so remove keepIds"],
+  ["nats://a?keepIds", "keepIds=. Ids are always kept on NATS, so remove keepIds"],
   ["ws://a?keepids=true", 'unknown parameter "keepids" in the URL. Did you mean "keepIds"?'],
   ["ws://a?connectTimeoutMs=5s", "connectTimeoutMs=5s. Use a number of milliseconds"],
 ])("%s is refused", (url, message) => {
@@ -104,7 +104,6 @@ test.each(
     maxBytes: 4096,
     storage: "memory",
     index: true,
-    keepIds: true,
     connectTimeoutMs: 9,
   }),
 )("NatsBroker warns of ?%s= in any URL, unless the option says the same", async (name, value) => {

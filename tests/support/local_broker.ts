@@ -26,7 +26,6 @@ interface LocalBroker {
   readonly name: string;
   readonly program: string;
   readonly port: number;
-  readonly query: string;
   start(port: number): Promise<{ readonly url: string; readonly tcpUrl?: string; stop(): Promise<void> }>;
 }
 
@@ -35,7 +34,6 @@ const BROKERS: readonly LocalBroker[] = [
     name: "redis",
     program: "redis-server",
     port: 8079,
-    query: "",
     async start(port) {
       const { gateway, stop } = await startRedisOverHttp({ persist: true }, { port, token: TOKEN });
       return { url: gateway.url, stop };
@@ -45,7 +43,6 @@ const BROKERS: readonly LocalBroker[] = [
     name: "nats",
     program: "nats-server-2.10",
     port: 8080,
-    query: "?keepIds=true",
     start: (webSocketPort) => startNats({ webSocketPort, config: `authorization { token: "${TOKEN}" }` }),
   },
 ];
@@ -71,11 +68,11 @@ async function main(args: readonly string[]): Promise<void> {
   const server = await broker.start(port);
   for (const signal of ["SIGINT", "SIGTERM"])
     process.on(signal, () => server.stop().then(() => process.exit()));
-  if (server.tcpUrl) console.log(`Bun, Deno and Node can also use ${server.tcpUrl}${broker.query}`);
+  if (server.tcpUrl) console.log(`Bun, Deno and Node can also use ${server.tcpUrl}`);
   console.log(
     "The broker is ready. Ctrl+C stops it and deletes its jobs. Add these lines to .env or .dev.vars:\n",
   );
-  console.log(`EDDY_BROKER=${server.url}${broker.query}\nEDDY_BROKER_TOKEN=${TOKEN}`);
+  console.log(`EDDY_BROKER=${server.url}\nEDDY_BROKER_TOKEN=${TOKEN}`);
 }
 
 await main(process.argv.slice(2)).catch((error: Error) => {

@@ -7,7 +7,6 @@ import type { EngineUnderTest, Harness } from "../../../adapters/conformance/run
 import type { Broker } from "../../../src/broker.ts";
 
 export const NATS_LACKS: Harness["lacks"] = {
-  lastingIds: "JetStream forgets an id when a window from its publishing is over",
   exchange: "JetStream has no request that settles and hands out at once",
   wake: "its claims wait",
   memo: "a memo travels with exchanges",

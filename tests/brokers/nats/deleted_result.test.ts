@@ -12,7 +12,7 @@ describe.each(sized(["2.10"], ["2.10", "newest"]))("after a kill of nats-server 
   const nats = natsForFile(undefined, { version });
   const appOn = (work, options) =>
     createJobs({
-      broker: () => nats.connect({ keepIds: true, ...options }),
+      broker: () => nats.connect({ ...options }),
       queues: [work],
       grace: 0,
       log() {},

@@ -1,4 +1,4 @@
-/** With `keepIds`, an id does not depend on the server's memory. The conformance cases have the other rules. */
+/** An id does not depend on the server's memory. The conformance cases have the other rules. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { job as newJob } from "../../../adapters/conformance/steps.ts";
 import { createJobs, every, jobFor, PermanentError, queue, schedules } from "../../../runtimes/app/mod.ts";
@@ -35,12 +35,11 @@ function asNamed(job) {
 
 describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
-  const address = () => `${nats.server.url}?keepIds=true`;
-  const keeping = (...queues) => appAt(address(), queues);
+  const keeping = (...queues) => appAt(nats.server.url, queues);
 
   test.each(["url", "tcpUrl"])("over its %s, ids outlast a restart, and a cancel frees them", async (url) => {
     const work = queue(nats.name()).handle(asNamed);
-    const open = () => appAt(`${nats.server[url]}?keepIds=true`, [work]);
+    const open = () => appAt(nats.server[url], [work]);
     const [before, worker] = [open(), open()];
     await added(before, work, "done", "failed", "retrying");
     await worker.start();
@@ -110,7 +109,7 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     "an enqueue that stops %s its record and is repeated late runs once",
     async (when) => {
       const work = queue(nats.name()).handle(() => {});
-      const [jobs, opened] = [keeping(work), await nats.open(work.name, { keepIds: true })];
+      const [jobs, opened] = [keeping(work), await nats.open(work.name)];
       const send = () => opened.enqueue("request", [newJob("a", { dedupe: true, body: "1" })]);
       await send();
       if (when === "before") await nats.operator.api(`STREAM.PURGE.EDDY_STATE_${work.name}`);
@@ -146,12 +145,12 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     await jobs.drain();
     await added(jobs, work, "waiting");
 
-    await move(first, address());
+    await move(first, nats.server.url);
     expect(await added(jobs, work, "moved", "retrying")).toEqual([]);
     expect(await jobs.drain()).toMatchObject({ jobs: 2 });
     expect(await added(jobs, work, "moved", "leaves")).toEqual(["leaves"]);
 
-    await move(address(), last);
+    await move(nats.server.url, last);
     expect(await added(appAt(last, [work]), work, "leaves", "retrying")).toEqual([]);
     expect(await added(jobs, work, "moved", "leaves", "retrying")).toEqual(["leaves", "retrying"]);
     await closeApps();
@@ -159,7 +158,7 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
 
   test("a batch that arrives again adds nothing, and its dead letter ends no window", async () => {
     const work = queue(nats.name()).handle(() => {});
-    const [jobs, target] = [keeping(work), await nats.open(work.name, { keepIds: true })];
+    const [jobs, target] = [keeping(work), await nats.open(work.name)];
     const moved = (id, more) => ({
       ...newJob(id, { dedupe: true, body: "1" }),
       attempts: 0,
@@ -180,7 +179,7 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     const work = queue(nats.name()).handle(() => {}, { concurrency: 10 });
     const producer = keeping(work);
     const cron = async () => {
-      const jobs = appAt(() => nats.connect({ keepIds: true, openWebSocket: aged }), [work]);
+      const jobs = appAt(() => nats.connect({ openWebSocket: aged }), [work]);
       await jobs.drain({ budget: { maxTime: "50s" } });
       await jobs.close();
       return (await kindsIn(nats, work.name)).length;
@@ -194,17 +193,14 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     expect(await cron()).toBe(0);
   });
 
-  test.each([
-    ["without ids, with keepIds", true, () => ({})],
-    ["with ids, without keepIds", false, (n) => ({ id: `job-${n}` })],
-  ])("jobs %s take one message and one ack, and no state", async (_, keepIds, optionsOf) => {
+  test("jobs without ids take one message and one ack, and no state", async () => {
     let sent = "";
     const work = queue(nats.name()).handle(() => {});
     const openWebSocket = tapped((text) => (sent += text));
-    const jobs = appAt(() => nats.connect({ keepIds, openWebSocket }), [work]);
-    await jobs.enqueue(work, 0, optionsOf(0));
+    const jobs = appAt(() => nats.connect({ openWebSocket }), [work]);
+    await jobs.enqueue(work, 0);
     sent = "";
-    for (let n = 1; n < 20; n += 1) await jobs.enqueue(work, n, optionsOf(n));
+    for (let n = 1; n < 20; n += 1) await jobs.enqueue(work, n);
     // A late reply makes the client repeat a message.
     const distinct = (pattern) => [...new Set(sent.match(pattern))];
     expect(distinct(/(?<=^H?PUB )\S+/gm)).toEqual([`eddy.jobs.${work.name}`]);
@@ -222,7 +218,7 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
       await run.step("saves", () => 1);
       await run.step("waits", () => until("the save has sent the job", () => ran.has("sent")));
     });
-    const jobs = appAt(address(), [mails, runs], {
+    const jobs = appAt(nats.server.url, [mails, runs], {
       schedules: schedules(every("tick", "1s", mails, "tick")),
     });
     await jobs.enqueue(runs, null);
@@ -236,7 +232,7 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     let sent = "";
     const work = queue(nats.name()).handle(() => 1, { keepDone: { for: "1h" } });
     const openWebSocket = tapped((text) => (sent += text));
-    const jobs = appAt(() => nats.connect({ keepIds: true, openWebSocket }), [work]);
+    const jobs = appAt(() => nats.connect({ openWebSocket }), [work]);
     await added(jobs, work, "done");
     await jobs.drain();
     await jobs.enqueue(work, null);
@@ -257,13 +253,12 @@ describe.each([
   const config = `no_auth_user: app\naccounts { A { users: [{ user: app, password: app${rights} }], ${limits} } }`;
   const nats = natsForFile(undefined, { config });
 
-  test("keepIds refuses a job with an id by name, and stores nothing", async () => {
+  test("a job with an id is refused by name, and is not stored", async () => {
     const mails = queue("mails").handle(() => {});
-    const jobs = appAt(`${nats.server.url}?keepIds=true`, [mails]);
+    const jobs = appAt(nats.server.url, [mails]);
     const refusal = await added(jobs, mails, "a").catch(String);
-    expect(refusal).toContain("With keepIds, a job with an id needs the stream EDDY_STATE_mails");
+    expect(refusal).toContain("A job with an id needs the stream EDDY_STATE_mails");
     await jobs.enqueue(mails, "no id");
-    expect(await added(appAt(nats.server.url, [mails]), mails, "a")).toEqual(["a"]);
-    expect(await jobs.drain()).toMatchObject({ jobs: 2 });
+    expect(await jobs.drain()).toMatchObject({ jobs: 1 });
   });
 });

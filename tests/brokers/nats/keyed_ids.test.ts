@@ -156,12 +156,10 @@ test("ids and their keys outlast a restart and the sweep of their records, witho
   const work = queue(nats.name()).handle(({ id }) => {
     if (id === "failed") throw new PermanentError("as planned");
   });
-  const logged = [];
-  const before = app([work], { log: (...line) => logged.push(line) });
+  const before = app([work]);
   for (const id of ["done", "failed"]) await before.enqueue(work, 1, { id, key: "north" });
   await before.drain();
   await before.enqueue(work, 1, { id: "waiting", key: "north" });
-  expect(JSON.stringify(logged)).not.toContain("keepIds");
   await closeApps();
   await sweep(nats, work.name);
   await nats.server.shutDown();
@@ -198,7 +196,7 @@ test("a worker that dies after any write leaves one stand-in for a follow-up", a
 
 test.each(["north", undefined])("a warning names a follow-up that is a duplicate (key: %s)", async (key) => {
   const warnings = [];
-  const own = await nats.open(nats.name(), { keepIds: false, onWarning: (text) => warnings.push(text) });
+  const own = await nats.open(nats.name(), { onWarning: (text) => warnings.push(text) });
   await put(own, of(key), "parent");
   const enqueue = [of(key), of(key, { id: "y" })].map((job) => ({
     queue: own.name,

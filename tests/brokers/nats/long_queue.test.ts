@@ -1,4 +1,4 @@
-/** With `keepIds`, lookups in a queue that has too many jobs to search. */
+/** Lookups in a queue that has too many jobs to search. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { job } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
@@ -13,12 +13,11 @@ const apps = [];
 afterAll(() => Promise.all(apps.map((app) => app.close())));
 
 /** Returns an app on a new connection. */
-function appOf(keepIds, more = {}) {
-  const broker = () => new NatsBroker({ url: nats.server.url, keepIds });
+function appOf(more = {}) {
+  const broker = () => new NatsBroker({ url: nats.server.url });
   apps.push(createJobs({ broker, log() {}, ...more }));
   return apps.at(-1);
 }
-const keeping = (more) => appOf(true, more);
 
 /** Returns the ids of the jobs that were stored after this sequence. */
 async function idsAfter(sequence) {
@@ -33,8 +32,7 @@ async function idsAfter(sequence) {
 }
 
 beforeAll(async () => {
-  await appOf(false).enqueue(mails, "", { id: "old" });
-  await fill(keeping(), mails, 10_100, (body) => ({ body }));
+  await fill(appOf(), mails, 10_100, (body) => ({ body }));
 }, 120_000);
 
 test.each([
@@ -43,36 +41,29 @@ test.each([
   ["cancel", `order:${crypto.randomUUID()}`],
   ["cancel", "0190b6a4-5f3e-7c1a-9d2b-3e4f5a6b7c8d"],
 ])("%s of the unused id %s returns undefined", async (verb, id) => {
-  expect(await keeping()[verb](mails, id)).toBeUndefined();
+  expect(await appOf()[verb](mails, id)).toBeUndefined();
 });
 
 test("retryNow finds a retry behind too many jobs to search", async () => {
   const calls = queue("calls").handle(() => Promise.reject(new Error("Status 503")), {
     backoff: () => 3_600_000,
   });
-  const worker = appOf(false, { queues: [calls] });
+  const worker = appOf({ queues: [calls] });
   await worker.enqueue(calls, "");
   await worker.drain();
   await fill(worker, calls, 10_100, (body) => ({ body }));
-  expect(await appOf(false).retryNow(calls)).toEqual({ changed: 1, refused: [] });
+  expect(await appOf().retryNow(calls)).toEqual({ changed: 1, refused: [] });
   expect(await worker.counts(calls)).toMatchObject({ ready: 10_101, delayed: 0 });
 }, 120_000);
 
 test("a random UUID is found by its record, and the error for an unused one names a prefix", async () => {
   const id = crypto.randomUUID();
-  await keeping().enqueue(mails, "", { id });
-  expect(await keeping().cancel(mails, id)).toBe("ready");
-  const error = await keeping()
+  await appOf().enqueue(mails, "", { id });
+  expect(await appOf().cancel(mails, id)).toBe("ready");
+  const error = await appOf()
     .cancel(mails, crypto.randomUUID())
     .catch((error) => error);
   expect(error.message).toMatch(/too many to search.*index: true.*give such ids a prefix/);
-  expect(error.message).not.toContain("keepIds");
-});
-
-test("a job that was enqueued without keepIds is found only among the newest", async () => {
-  await appOf(false).enqueue(mails, "", { id: "new" });
-  expect(await keeping().find(mails, "new")).toMatchObject({ state: "ready" });
-  expect(await keeping().find(mails, "old")).toBeUndefined();
 });
 
 test("jobs are found by each kind of id that Eddy makes", async () => {
@@ -81,7 +72,7 @@ test("jobs are found by each kind of id that Eddy makes", async () => {
     throw new PermanentError("as planned");
   });
   const flow = queue("flow").workflow((run) => run.enqueue(mails, "of a run"));
-  const jobs = keeping({ queues: [plain, failing, flow], onFailure: mails, schedules: schedules() });
+  const jobs = appOf({ queues: [plain, failing, flow], onFailure: mails, schedules: schedules() });
   const { state } = await nats.operator.api("STREAM.INFO.EDDY_JOBS_mails");
 
   await jobs.enqueue(mails, "plain");

@@ -34,13 +34,13 @@ test("its id outlasts the dedupe window", async () => {
 test("a cancel of an unknown id reads no reminder, and still notices a plain job", async () => {
   const reminders = queue(nats.name());
   const producer = meteredApp(nats).jobs;
-  await producer.enqueue(reminders, 0, { id: "plain" });
+  const plain = await producer.enqueue(reminders, 0);
   const delayed = await producer.enqueue(reminders, 0, { delay: "1d" });
   await fill(producer, reminders, sized(1_000, 12_000), (n) => ({ body: n, id: `r${n}`, delay: "1d" }));
   const { jobs, received } = meteredApp(nats);
   expect(await jobs.cancel(reminders, "unknown")).toBeUndefined();
   expect(received.bytes).toBeLessThan(100_000);
-  for (const id of ["plain", delayed.id])
+  for (const id of [plain.id, delayed.id])
     await expect(jobs.cancel(reminders, id)).rejects.toThrow("no record of it");
 });
 

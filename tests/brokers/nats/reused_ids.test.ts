@@ -126,9 +126,10 @@ describe.each(Object.keys(SERVERS))("%s", (name) => {
   });
 });
 
-test("in an existing stream, a job without a record keeps its id until it ends", async () => {
+test("a job without a record keeps its id until it ends", async () => {
   const { ran, work, jobs, adds } = setUp(nats);
-  await meteredApp(nats).jobs.enqueue(queue(work.name, { dedupeWindow: "1h" }), 0, { id: "a" });
+  await jobs.drain();
+  await nats.operator.nc.jetstream().publish(`eddy.jobs.${work.name}`, "0", { msgID: "id:a" });
   for (const n of [1, 2, 3]) {
     expect(await adds("waiting")).toBe(false);
     await jobs.drain();

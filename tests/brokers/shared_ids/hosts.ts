@@ -35,7 +35,7 @@ export const HOSTS: Record<string, () => Promise<Host>> = {
   async NATS() {
     const server = await startNats();
     return withWorker({
-      connect: () => new NatsBroker({ url: server.url, keepIds: true }),
+      connect: () => new NatsBroker({ url: server.url }),
       stop: () => server.stop(),
     });
   },

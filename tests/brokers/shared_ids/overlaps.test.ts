@@ -23,7 +23,7 @@ function wrapped(broker, wrap) {
   return Object.assign(broker, { queue: (...args) => wrap(open(...args)) });
 }
 
-const onNats = (url = nats.url) => new NatsBroker({ url, keepIds: true });
+const onNats = (url = nats.url) => new NatsBroker({ url });
 const BROKERS = {
   SQLite: () => sqlite.connect(),
   Redis: () => redis.connect(),

@@ -16,7 +16,7 @@ const SEEDS = sized(
 
 async function natsWithIds(): Promise<Store> {
   const server = await startNats();
-  return { connect: () => new NatsBroker({ url: server.url, keepIds: true }), stop: () => server.stop() };
+  return { connect: () => new NatsBroker({ url: server.url }), stop: () => server.stop() };
 }
 
 const numberIn = (error) => Number(error.failure?.message.split(" ").at(-1));

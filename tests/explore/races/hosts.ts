@@ -82,7 +82,7 @@ export const HOSTS: Record<string, () => Promise<Host>> = {
   },
   async nats() {
     const server = await startNats({ version: "2.10" });
-    return hostOf(server, async (link) => new NatsBroker({ url: await link.to(server.url), keepIds: true }));
+    return hostOf(server, async (link) => new NatsBroker({ url: await link.to(server.url) }));
   },
   /** The calls are only as far away as workerd puts them, and lose no replies. */
   async object() {

@@ -1,12 +1,12 @@
 // needs: nats
-/** On Workers, `?keepIds=true` keeps a finished job's id through a restart of NATS. */
+/** On Workers, a finished job keeps its id through a restart of NATS. */
 import { expect, test } from "bun:test";
 import { until } from "../../support/until.ts";
 import { BROKERS, deploy } from "./drains_app.ts";
 
 test.each(["a cron", "EDDY_DRAINS"])("with %s", async (drainer) => {
   await using nats = await BROKERS.NATS();
-  const env = { EDDY_BROKER: `${nats.server.url}?keepIds=true` };
+  const env = { EDDY_BROKER: nats.server.url };
   await using app = await deploy(
     { env },
     { vars: { ONE_QUEUE: "1" }, ...(drainer === "a cron" && { objects: {} }) },

@@ -17,7 +17,7 @@ const BROKERS = {
     const nats = stack.adopt(await startNats({ config: 'authorization { token: "dev" }' }), (one) =>
       one.stop(),
     );
-    return `${nats.url}?keepIds=true`;
+    return nats.url;
   },
 };
 
@@ -82,7 +82,6 @@ describe.each(HOSTS)("%s", (host) => {
 
     const stats = await shop.run("eddy stats --url http://localhost:8787/jobs");
     expect(stats).toContain("statements");
-    expect(shop.output()).not.toContain("keepIds");
     for (const [path, times] of Object.entries(expected)) expect(shop.calls(path), path).toHaveLength(times);
   });
 });

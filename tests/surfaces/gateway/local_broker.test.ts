@@ -19,7 +19,7 @@ describe.each(["redis", "nats"])("%s", (name) => {
     const [, lines] = await broker.outputs(/\n\n(.*TOKEN=.*\n)/s);
     // The commands read `.env` with dotenv, and so does wrangler with `.dev.vars`.
     const env = parse(lines);
-    expect(env.EDDY_BROKER).toEndWith(`://127.0.0.1:${port}${name === "nats" ? "?keepIds=true" : ""}`);
+    expect(env.EDDY_BROKER).toEndWith(`://127.0.0.1:${port}`);
 
     expect(await start(["enqueue", "emails", EMAIL], env).ended()).toMatchObject({ code: 0, err: "" });
     const { out, err } = await start(["drain"], env).ended();

@@ -69,7 +69,7 @@ test.each([...SETUPS])("nats-server %s with %d nodes", async (version, nodes) =>
   await using stack = new AsyncDisposableStack();
   const { below, pick, some } = diceOf(SEED);
   const { servers, broker: address } = await startServers(stack, version, nodes);
-  const broker = { ...address, keepIds: true };
+  const broker = { ...address };
   const { file, notes } = notesFile(stack);
   const spawn = (at) =>
     spawnWorker(stack, "timed_worker.ts", { file, broker, queues: QUEUES, isDrain: at === 2 });

@@ -27,7 +27,7 @@ export async function compare(program, url: string, name: string, version: strin
   const hasShortWindow = program.dedupeWindow === SHORT_WINDOW_MS;
   const modelled = hasShortWindow ? { ...program, dedupeWindow: MODEL_WINDOW_MS } : program;
   const model = new Side(name, modelled, () => memory.connect());
-  const nats = new Side(name, program, () => new NatsBroker({ url, index, keepIds: isTimed }));
+  const nats = new Side(name, program, () => new NatsBroker({ url, index }));
   const tickMs = isTimed ? 2 * SHORT_PERIOD_MS : SOON_MS;
 
   /** An old server can count a cancelled job until a worker passes it. See `guardsOthers`. */

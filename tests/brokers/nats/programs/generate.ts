@@ -34,8 +34,7 @@ export function generate(seed: number) {
   function withId(job) {
     const id = oneIn(2) ? `${job.key ?? "x"}-${below(3)}` : job.body.name;
     const unique = UNIQUE[Number(id.at(-1)) % 3];
-    // NATS can cancel only a job with a record.
-    if (job.key || unique || index) ids.push({ id, key: job.key });
+    ids.push({ id, key: job.key });
     return { ...job, id, unique };
   }
 

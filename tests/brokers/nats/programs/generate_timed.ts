@@ -1,5 +1,5 @@
 /**
- * Makes a program with `keepIds`, windows and keys' rates from a seed.
+ * Makes a program with windows and keys' rates from a seed.
  *
  * @module
  */
