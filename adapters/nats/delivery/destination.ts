@@ -17,12 +17,11 @@ import {
 } from "../messages/envelope.ts";
 import { identifyDelivered, type Location } from "../messages/identity.ts";
 import { placeInLevel } from "../messages/pulled_job.ts";
+import { fitDeadLetter, MAX_HEADER_BYTES } from "../messages/size_limits.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { levelTail, lineTail, returnedTail } from "../streams/names.ts";
 import type { HeldDelivery } from "./leases.ts";
 
-/** The server refuses headers of 64 KiB. */
-const MAX_HEADER_BYTES = 65_000;
 /** Space for the headers that a later copy may add, in bytes. */
 const LATER_ROOM = 256;
 
@@ -46,7 +45,7 @@ export function destinationOf(
 ): MoveDestination {
   const { id, enqueuedAt, key } = held.delivery;
   const place = placeFor(queue, held, verdict, turn !== undefined);
-  const headers: HeaderList = [
+  const headers = fitDeadLetter([
     // A killed server may give two deliveries the same count. Without the turn, it would drop the second copy
     // as a duplicate.
     [HEADER.messageId, `move:${nameOf(held)}${turn === undefined ? "" : `:${turn}`}`],
@@ -55,19 +54,20 @@ export function destinationOf(
     [HEADER.enqueuedAt, String(enqueuedAt)],
     ...ownHeaders({ ...held.message.envelope, key }),
     ...place.headers,
-  ];
+  ]);
   const largest = Math.min(session.maxPayload, queue.maxMessageBytes);
   const bodyBytes = byteLength(held.message.body);
   const bytes = headerBytes(headers) + bodyBytes;
-  if (bytes <= largest) return { ...place, headers: withFailures(headers, failures, largest - bodyBytes) };
+  const hasLargeHeaders = headerBytes(headers) > MAX_HEADER_BYTES;
+  if (bytes <= largest && !hasLargeHeaders)
+    return { ...place, headers: withFailures(headers, failures, largest - bodyBytes) };
   // Its producer left no space for more headers. Retrying it would block all other verdicts.
   held.isTooLarge = true;
   queue.leases.settled(held, queue.now(), "lost");
-  throw new BrokerError(
-    "nats",
-    verb,
-    `Cannot ${verb} job ${id}: with the headers of a retry or a dead letter it has ${bytes} bytes, but max_payload or max_msg_size allow ${largest}. Raise them. Until then it can only be acked, and is delivered again after its lease`,
-  );
+  const why = hasLargeHeaders
+    ? "with those of a retry, its headers exceed 64 kB. It is delivered again after its lease"
+    : `with the headers of a retry or a dead letter it has ${bytes} bytes, but max_payload or max_msg_size allow ${largest}. Raise them. Until then it can only be acked, and is delivered again after its lease`;
+  throw new BrokerError("nats", verb, `Cannot ${verb} job ${id}: ${why}`);
 }
 
 /** Adds the saved text of a plain job, if the headers then fit into `roomBytes`. */
@@ -77,7 +77,7 @@ export function withFailures(
   roomBytes: number,
 ): HeaderList {
   const all = [...headers, ...savedHeaders(failures)];
-  return headerBytes(all) <= Math.min(MAX_HEADER_BYTES, roomBytes - LATER_ROOM) ? all : headers;
+  return headerBytes(all) <= Math.min(MAX_HEADER_BYTES, roomBytes) - LATER_ROOM ? all : headers;
 }
 
 function placeFor(
