@@ -58,9 +58,10 @@ export class ReadPacer {
     this.#connection = connection;
   }
 
-  /** Call with each description of a stream that arrives. */
-  noteSize(stream: string, { config, state: { bytes, messages } }: StreamInfo): void {
-    const usualBytes = config.max_msgs_per_subject === 1 ? messages * USUAL_ENTRY_BYTES : 0;
+  /** Call with each description of a stream that arrives, or without one if the stream does not exist. */
+  noteSize(stream: string, info: StreamInfo | undefined): void {
+    const { bytes = 0, messages = 0 } = info?.state ?? {};
+    const usualBytes = info?.config.max_msgs_per_subject === 1 ? messages * USUAL_ENTRY_BYTES : 0;
     const reads = this.#of(stream);
     reads.size = { bytes, lookupBytes: Math.max(0, bytes - usualBytes), readAt: this.#connection.now() };
   }

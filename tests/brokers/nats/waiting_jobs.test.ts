@@ -92,31 +92,35 @@ describe.each(["2.10", "newest"])("nats-server %s", (version) => {
 
   // A connection breaks like this if the bodies are large, and the client or its link is slow.
   test.each([
-    ["read of many", 130, 0, (text) => text.split("MSG.GET").length >= 60],
-    ["read of ten large ones", 20, 300_000, (text) => text.split("MSG.GET").length >= 10],
-    ["write of 2 MB", 20, 300_000, (text) => text.length >= 2_000_000],
-  ])("due jobs run although each %s loses its connection", async (_, count, bytes, isTooMuch) => {
-    const { ran, work, jobs, untilReady } = await setUp();
-    await fill(jobs, work, count, (n) => ({ body: `${n}`.padEnd(bytes), delay: 1 }));
-    await untilReady(count);
-    let cuts = 0;
-    const openWebSocket = (url) => {
-      const socket = tappedBursts((text) => {
-        if (socket.readyState !== WebSocket.OPEN || !isTooMuch(text)) return;
-        cuts += 1;
-        socket.close();
-      })(url);
-      return socket;
-    };
-    const worker = appOn(nats.connect({ openWebSocket }), work);
-    await worker.start();
-    await eventually(
-      () => ran.length,
-      (length) => length >= count || cuts > 2,
-    );
-    await worker.close();
-    expect([new Set(ran).size, cuts]).toEqual([count, 1]);
-  });
+    // Moves of small jobs grow again, so they reach this limit once more.
+    ["read of many", 130, 0, 2, (text) => text.split("MSG.GET").length >= 60],
+    ["read of ten large ones", 20, 300_000, 1, (text) => text.split("MSG.GET").length >= 10],
+    ["write of 2 MB", 20, 300_000, 1, (text) => text.length >= 2_000_000],
+  ])(
+    "due jobs run although each %s loses its connection",
+    async (_, count, bytes, cutsExpected, isTooMuch) => {
+      const { ran, work, jobs, untilReady } = await setUp();
+      await fill(jobs, work, count, (n) => ({ body: `${n}`.padEnd(bytes), delay: 1 }));
+      await untilReady(count);
+      let cuts = 0;
+      const openWebSocket = (url) => {
+        const socket = tappedBursts((text) => {
+          if (socket.readyState !== WebSocket.OPEN || !isTooMuch(text)) return;
+          cuts += 1;
+          socket.close();
+        })(url);
+        return socket;
+      };
+      const worker = appOn(nats.connect({ openWebSocket }), work);
+      await worker.start();
+      await eventually(
+        () => ran.length,
+        (length) => length >= count || cuts > 2,
+      );
+      await worker.close();
+      expect([new Set(ran).size, cuts]).toEqual([count, cutsExpected]);
+    },
+  );
 
   test("a cron's cost does not grow with the keys that wait", async () => {
     const bytes = [];
