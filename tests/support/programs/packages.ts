@@ -71,7 +71,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   // Only for the test that Eddy refuses it.
   "nats-server-2.9": nats("2.9", "bookworm", /\bv?2\.9\./),
   // The oldest version that Eddy supports.
-  "nats-server-2.10": nats("2.10", "trixie", /\bv?2\.\d\d\./),
+  "nats-server-2.10": nats("2.10", "trixie", /\bv?2\.10\.2[7-9]\b/),
   // The version that Debian unstable has on the day of installation, with the C library that it needs.
   "nats-server-newest": {
     ...nats("newest", "sid", /\bv?(?:2\.(?:1[5-9]|[2-9]\d)|[3-9]\.\d+)\./),
