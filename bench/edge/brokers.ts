@@ -39,7 +39,7 @@ export async function edgeNats(): Promise<EdgeBroker> {
   );
   // A server without an operator ignores the JWT, and checks the signature.
   const file = Object.entries({
-    "NATS USER JWT": "e30.e30.e30",
+    "NATS USER JWT": "eyJ0eXAiOiJKV1QifQ.e30.e30",
     "USER NKEY SEED": new TextDecoder().decode(key.getSeed()),
   }).map(([name, text]) => `-----BEGIN ${name}-----\n${text}\n------END ${name}------\n`);
   return {

@@ -85,18 +85,18 @@ export function readLogin(options: LoginOptions): Login | undefined {
   return credentials === undefined ? undefined : readCredentials(credentials);
 }
 
-/** A line between two lines that begin and end with dashes. */
-const CREDENTIALS_BLOCK = /---.*---\n(.+)\n\s*---.*---$/gm;
+/** Its signature has 86 characters. Dashes after those belong to the next line. */
+const JWT = /eyJ[\w-]+\.[\w-]+\.[\w-]{1,86}/;
+const SEEDS = /SU[A-Z2-7]{56}/g;
 
-/** Returns the login from the text of a credentials file, or undefined if it has no JWT and seed. */
+/**
+ * Returns the login from the text of a credentials file, or undefined if it has no JWT and seed. Both are found
+ * by their shapes, because a variable often loses its line breaks.
+ */
 export function readCredentials(text: string): Login | undefined {
-  const blocks = text
-    .split("\n")
-    .map((line) => line.trim())
-    .join("\n")
-    .matchAll(CREDENTIALS_BLOCK);
-  const [jwt, seed] = Array.from(blocks, ([, line]) => line);
-  return jwt && seed && isUserSeed(seed) ? signingLogin(seed, jwt) : undefined;
+  const jwt = JWT.exec(text)?.[0];
+  const seed = text.match(SEEDS)?.find(isUserSeed);
+  return jwt && seed ? signingLogin(seed, jwt) : undefined;
 }
 
 /**

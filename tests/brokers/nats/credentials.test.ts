@@ -90,9 +90,31 @@ test("each new connection reads the file, and keeps the last login if the file i
   expect(await jobs.counts(renewed)).toMatchObject({ ready: 3 });
 });
 
-test("pasted credentials may have spaces around each line", async () => {
-  const jobs = appWith({ EDDY_NATS_CREDS: credentialsOf().replaceAll("\n", " \t\r\n  ") });
-  expect(await jobs.enqueue(mails, 1)).toHaveProperty("id");
+const PASTED = {
+  "spaces around each line": (text) => text.replaceAll("\n", " \t\r\n  "),
+  "escaped line breaks": (text) => text.replaceAll("\n", "\\n"),
+  "spaces for line breaks": (text) => text.replaceAll("\n", " "),
+  "no line breaks": (text) => text.replaceAll("\n", ""),
+  "a BOM and CRLF": (text) => `\ufeff${text.replaceAll("\n", "\r\n")}`,
+  "quotes and escaped CRLF": (text) => JSON.stringify(text.replaceAll("\n", "\r\n")),
+};
+
+test.each(Object.keys(PASTED))("credentials may have %s, in the variable or in a file", async (how) => {
+  const text = PASTED[how](credentialsOf());
+  await Bun.write(file, text);
+  for (const EDDY_NATS_CREDS of [text, file]) {
+    expect(await appWith({ EDDY_NATS_CREDS }).enqueue(mails, 1)).toHaveProperty("id");
+    await stack.disposeAsync();
+  }
+});
+
+test("credentials with a damaged seed are refused, and not shown", async () => {
+  const user = nkeys.createUser();
+  const kept = seedOf(user).slice(0, -1);
+  const EDDY_NATS_CREDS = credentialsOf(user).replaceAll("\n", "").replace(seedOf(user), kept);
+  const refusal = await appWith({ EDDY_NATS_CREDS }).enqueue(mails, 1).catch(String);
+  expect(refusal).toContain("Invalid EDDY_NATS_CREDS: the text has no JWT and intact seed");
+  for (const secret of [kept, "eyJ"]) expect(refusal).not.toContain(secret);
 });
 
 test.each([
