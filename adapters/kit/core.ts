@@ -51,7 +51,7 @@ export {
 } from "../../src/job/saved.ts";
 export { failureMessage, parentOf } from "../../src/job/waits/answers.ts";
 export { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../../src/loop/lease_times.ts";
-export { shownId } from "../../src/names.ts";
+export { shownId, storedId } from "../../src/names.ts";
 export { hasRate } from "../../src/port/rules.ts";
 export { ALL_STATES, isUnfinished, NOT_DONE, UNFINISHED } from "../../src/port/states.ts";
 export { rootCause } from "../../src/root_cause.ts";

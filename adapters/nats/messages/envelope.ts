@@ -7,10 +7,11 @@
  * @module
  */
 
-import type { MsgHdrs } from "nats.ws";
+import type { Msg, MsgHdrs } from "nats.ws";
 import { isHeaderName, isHeaderValue, isJobId, type NewJob, type Priority } from "../../../src/broker.ts";
-import { fromBase64, toBase64 } from "../../kit/core.ts";
+import { fromBase64, storedId, toBase64 } from "../../kit/core.ts";
 import { nats } from "../connection/library.ts";
+import { addForeign, type ForeignHeader, percentEncoded } from "./foreign_headers.ts";
 
 /** Eddy's headers, and those of the server that the adapter uses. */
 export const HEADER = {
@@ -58,6 +59,8 @@ export interface Envelope extends Pick<NewJob, "key" | "unique"> {
   readonly turn: number | undefined;
   readonly saved: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
+  /** The names of another program's headers that the job cannot have. */
+  readonly omitted: readonly string[];
   readonly attemptsBefore: number;
   readonly suspect: boolean;
   readonly enqueuedAt: number | undefined;
@@ -70,6 +73,7 @@ export interface Envelope extends Pick<NewJob, "key" | "unique"> {
 
 const UID = /^[\w-]{1,60}$/;
 const LOWER_CASE = /^[a-z0-9_-]+$/;
+const decoder = new TextDecoder();
 
 /** Returns headers as the client library sends them. */
 export function toNats(list: HeaderList): MsgHdrs {
@@ -81,14 +85,28 @@ export function headerBytes(list: HeaderList): number {
   return list.reduce((sum, [name, value]) => sum + name.length + value.length + 4, 12);
 }
 
-/**
- * Reads the headers of a stored message. Returns `undefined` if the client library refuses a name among them.
- */
-export function decodeHeaders(bytes: Uint8Array): MsgHdrs | undefined {
+/** Reads the headers of a stored message. The client library refuses them all if one name is not ASCII. */
+export function decodeHeaders(bytes: Uint8Array): MsgHdrs {
+  const headers = new nats.MsgHdrsImpl();
+  for (const line of decoder.decode(bytes).split("\r\n").slice(1)) {
+    const colon = line.indexOf(":");
+    if (colon < 0) continue;
+    const name = line.slice(0, colon);
+    const values = headers.headers.get(name) ?? [];
+    values.push(line.slice(colon + 1).trim());
+    headers.headers.set(name, values);
+  }
+  return headers;
+}
+
+/** Returns the headers of a delivered message. */
+export function headersOf(message: Msg): MsgHdrs | undefined {
   try {
-    return nats.MsgHdrsImpl.decode(bytes);
+    return message.headers;
   } catch {
-    return undefined;
+    // The library has no public way to the bytes of the headers that it refuses.
+    const { _rdata: bytes } = message as Msg & { readonly _rdata?: Uint8Array };
+    return bytes && decodeHeaders(bytes.subarray(0, bytes.length - message.data.length));
   }
 }
 
@@ -120,18 +138,22 @@ export function ownHeaders({ headers, key, unique }: Pick<NewJob, "headers" | "k
 export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
   const own: Record<string, string> = {};
   const job: Record<string, string> = {};
-  for (const [name, [value = ""]] of headers ?? []) {
+  const foreign: ForeignHeader[] = [];
+  for (const [name, values] of headers ?? []) {
+    const [value = ""] = values;
     if (name.startsWith("Eddy-") || name.startsWith("Nats-")) own[name] = value;
-    else take(job, name, value);
+    else if (LOWER_CASE.test(name) && isHeaderValue(value) && values.length === 1) job[name] = value;
+    else foreign.push([name, values]);
   }
   const exact = own[HEADER.exact];
   if (exact !== undefined) takeExact(job, exact);
-  const id = own[HEADER.id] ?? "";
-  const messageId = bareId(own[HEADER.messageId] ?? "");
+  const omitted = foreign.length > 0 ? addForeign(job, foreign) : [];
+  const id = [own[HEADER.id] ?? "", idIn(own[HEADER.messageId] ?? "")].find(isJobId);
+  if (id === undefined && own[HEADER.messageId]) omitted.push(HEADER.messageId);
   const { [HEADER.uid]: uid, [HEADER.key]: key, [HEADER.unique]: unique } = own;
   const turn = whole(own[HEADER.turn]);
   return {
-    id: isJobId(id) ? id : isJobId(messageId) ? messageId : undefined,
+    id,
     hasGeneratedId: own[HEADER.messageId]?.startsWith("req:") === true,
     uid: uid !== undefined && UID.test(uid) ? uid : undefined,
     turn,
@@ -139,6 +161,7 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
     unique: unique === "latest" || unique === "untilStarted" ? unique : undefined,
     saved: savedIn(own[HEADER.saved]),
     headers: job,
+    omitted,
     attemptsBefore: whole(own[HEADER.attempts]) ?? 0,
     suspect: own[HEADER.suspect] === "1",
     enqueuedAt: whole(own[HEADER.enqueuedAt]),
@@ -150,10 +173,9 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
   };
 }
 
-/** Shows the subject of a source's message in a header. It encodes `%` and characters outside ASCII. */
+/** Shows the subject of a source's message in a header. */
 export function withSubject(envelope: Envelope, subject: string): Envelope {
-  const value = subject.replace(/%|[^ -~]+/g, encodeURIComponent);
-  return { ...envelope, headers: { ...envelope.headers, "source-subject": value } };
+  return { ...envelope, headers: { ...envelope.headers, "source-subject": percentEncoded(subject) } };
 }
 
 export function savedHeaders(saved: string | undefined): HeaderList {
@@ -162,7 +184,7 @@ export function savedHeaders(saved: string | undefined): HeaderList {
 
 function savedIn(header: string | undefined): string | undefined {
   try {
-    return header && new TextDecoder().decode(fromBase64(header));
+    return header && decoder.decode(fromBase64(header));
   } catch {
     return undefined;
   }
@@ -173,9 +195,10 @@ export function priorityIn({ priority }: Envelope): Priority {
   return priority === "high" || priority === "low" ? priority : "normal";
 }
 
-/** Returns the job's id if the message id was made from one, else the message id itself. */
-function bareId(messageId: string): string {
-  return messageId.startsWith("id:") ? messageId.slice(3) : messageId;
+/** Returns the job's id if the message id was made from one, else the message id as Eddy stores ids. */
+function idIn(messageId: string): string {
+  const id = messageId.startsWith("id:") ? messageId.slice(3) : messageId;
+  return isJobId(id) ? id : storedId(id);
 }
 
 /**
@@ -185,14 +208,6 @@ function bareId(messageId: string): string {
 function takeExact(headers: Record<string, string>, json: string): void {
   for (const [name, value] of Object.entries(parsed(json) ?? {})) {
     if (isHeaderName(name) && typeof value === "string" && isHeaderValue(value)) headers[name] = value;
-  }
-}
-
-/** Other producers may use capital letters. A job's headers are lower-case. */
-function take(headers: Record<string, string>, name: string, value: string): void {
-  const own = LOWER_CASE.test(name) ? name : name.toLowerCase();
-  if ((own === name || isHeaderName(own)) && isHeaderValue(value) && !Object.hasOwn(headers, own)) {
-    headers[own] = value;
   }
 }
 
