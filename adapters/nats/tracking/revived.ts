@@ -20,6 +20,8 @@ export interface SweepCursor {
   /** All entries before this have had a visit, in this round or an earlier one. */
   readonly visitedTo: number;
   readonly roundBeganAt: number;
+  /** The `storeId` of the last sweep's session. */
+  readonly storeId?: string | undefined;
 }
 
 /** @param isOutdated returns true for a value that a visit would not have left as it is. */
