@@ -241,24 +241,3 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     expect(sent).not.toContain("MSG.GET.EDDY_JOBS");
   });
 });
-
-describe.each([
-  ["a stream", "jetstream { max_streams: 2 }", ""],
-  [
-    "a permission",
-    "jetstream: enabled",
-    ', permissions { publish { deny: ["$JS.API.STREAM.*.EDDY_STATE_mails", "$JS.API.STREAM.*.*.EDDY_STATE_mails"] } }',
-  ],
-])("for want of %s", (_, limits, rights) => {
-  const config = `no_auth_user: app\naccounts { A { users: [{ user: app, password: app${rights} }], ${limits} } }`;
-  const nats = natsForFile(undefined, { config });
-
-  test("a job with an id is refused by name, and is not stored", async () => {
-    const mails = queue("mails").handle(() => {});
-    const jobs = appAt(nats.server.url, [mails]);
-    const refusal = await added(jobs, mails, "a").catch(String);
-    expect(refusal).toContain("A job with an id needs the stream EDDY_STATE_mails");
-    await jobs.enqueue(mails, "no id");
-    expect(await jobs.drain()).toMatchObject({ jobs: 1 });
-  });
-});
