@@ -1,10 +1,12 @@
 /** With a URL that has no parameter, ids keep out the same jobs as on other brokers. */
 import { afterEach, expect, test } from "bun:test";
-import { createDashboard, createJobs, jobFor, PermanentError, queue } from "../../../runtimes/app/mod.ts";
+import { createJobs, jobFor, PermanentError, queue } from "../../../runtimes/app/mod.ts";
 import { createClient } from "../../../src/http/clients/client.ts";
+import { defineWorker } from "../../../src/mod.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
 import { forgetMessageIds } from "../../support/nats_state.ts";
 import { eddy } from "../../surfaces/cli/process.ts";
+import { openApp } from "../../surfaces/http/fixture.ts";
 
 const nats = natsForFile();
 const apps = [];
@@ -112,9 +114,9 @@ const WAYS_IN = {
     await jobs.drain();
   },
   "a job from the HTTP client"(to) {
-    const api = createDashboard(appOf([to]), { token: "secret" });
-    const fetch = (url, init) => api(new Request(url, init));
-    return createClient({ url: "http://127.0.0.1", token: "secret", fetch }).enqueue(to.name, null, ID);
+    const api = openApp({ broker: nats.connect(), definition: defineWorker({ queues: [to] }) });
+    const fetch = async (url, init) => api.request(url, init);
+    return createClient({ url: "http://127.0.0.1", fetch }).enqueue(to.name, null, ID);
   },
   "a job from the command line": (to) =>
     eddy(["enqueue", to.name, "1", "--id", "a"], { env: { EDDY_BROKER: nats.server.url } }),

@@ -68,8 +68,7 @@ function faultsOf(started) {
 test.each([...SETUPS])("nats-server %s with %d nodes", async (version, nodes) => {
   await using stack = new AsyncDisposableStack();
   const { below, pick, some } = diceOf(SEED);
-  const { servers, broker: address } = await startServers(stack, version, nodes);
-  const broker = { ...address };
+  const { servers, broker } = await startServers(stack, version, nodes);
   const { file, notes } = notesFile(stack);
   const spawn = (at) =>
     spawnWorker(stack, "timed_worker.ts", { file, broker, queues: QUEUES, isDrain: at === 2 });
@@ -143,8 +142,7 @@ test.each([...SETUPS])("nats-server %s with %d nodes", async (version, nodes) =>
 
   async function restart() {
     const server = pick(...servers);
-    // A killed node of a 2.10 cluster can lose confirmed records. The manual lists that fault.
-    if (did.restarts++ % 2 === 0 || (version === "2.10" && nodes > 1)) await server.shutDown();
+    if (did.restarts++ % 2 === 0) await server.shutDown();
     await server.restart();
   }
 
@@ -169,8 +167,7 @@ test.each([...SETUPS])("nats-server %s with %d nodes", async (version, nodes) =>
       ),
     (missing) => missing.length === 0,
   );
-  // After a kill, 2.9 can keep messages whose acks it has recorded. Those count forever.
-  if (version !== "2.9") for (const name of ["shortWindow", "longWindow"]) await untilEmpty(producer, name);
+  for (const name of ["shortWindow", "longWindow"]) await untilEmpty(producer, name);
   const started = history().filter(({ starts }) => starts);
   console.log(
     `nats-server ${version}, ${nodes} nodes:`,

@@ -18,7 +18,7 @@ const UNFAIR_TURNS = 10;
 const MODEL_WINDOW_MS = 120_000;
 
 /** Throws at the first difference, with the program up to that step. */
-export async function compare(program, url: string, name: string, version: string): Promise<void> {
+export async function compare(program, url: string, name: string): Promise<void> {
   const { steps, ...settings } = program;
   const begun = [settings];
   let now = Date.now();
@@ -29,15 +29,6 @@ export async function compare(program, url: string, name: string, version: strin
   const model = new Side(name, modelled, () => memory.connect());
   const nats = new Side(name, program, () => new NatsBroker({ url, index }));
   const tickMs = isTimed ? 2 * SHORT_PERIOD_MS : SOON_MS;
-
-  /** An old server can count a cancelled job until a worker passes it. See `guardsOthers`. */
-  async function natsCounts() {
-    const counts = await nats.counts();
-    const sinceRun = begun.slice(1 + begun.findLastIndex(({ call }) => call === "run"));
-    const guards = version === "2.9" ? sinceRun.filter(({ call }) => call === "cancel").length : 0;
-    const { waiting } = await model.counts();
-    return counts.waiting > waiting && counts.waiting <= waiting + guards ? { ...counts, waiting } : counts;
-  }
 
   /** Ends the windows of all finished jobs, on both brokers. */
   async function elapse() {
@@ -61,7 +52,7 @@ export async function compare(program, url: string, name: string, version: strin
       for (const job of step.jobs) await enqueueInWindow(job);
     else expect(await nats.call(step)).toEqual(await model.call(step));
     now += tickMs;
-    if (step.call === "comeDue") await untilAlike(natsCounts, await model.counts());
+    if (step.call === "comeDue") await untilAlike(() => nats.counts(), await model.counts());
   }
 
   async function run({ jobs }) {
@@ -73,7 +64,7 @@ export async function compare(program, url: string, name: string, version: strin
     expect(promisedOf(program, nats.effects)).toEqual(promisedOf(program, model.effects));
     expect(nats.rateFaults()).toEqual([]);
     // The counts can lag behind the last ack.
-    await untilAlike(natsCounts, await model.counts());
+    await untilAlike(() => nats.counts(), await model.counts());
   }
 
   try {
@@ -82,7 +73,7 @@ export async function compare(program, url: string, name: string, version: strin
     for (const step of steps) {
       begun.push(step);
       await (step.call === "run" ? run(step) : call(step));
-      expect(await natsCounts()).toEqual(await model.counts());
+      expect(await nats.counts()).toEqual(await model.counts());
     }
   } catch (error) {
     const lines = begun.map((one) => JSON.stringify(one)).join("\n");
