@@ -59,14 +59,10 @@ export function deaf(url: string): WebSocket {
   return socket;
 }
 
-/**
- * The response of a cluster (nats-server 2.10.14 or later) to a message whose first copy is not committed
- * yet.
- */
-export const UNCOMMITTED = [
-  { stream: "any", seq: 0, duplicate: true },
-  { error: { code: 409, err_code: 10158, description: "duplicate message id is in process" } },
-] as const;
+/** The response of a cluster to a message whose first copy is not committed yet. */
+export const UNCOMMITTED = {
+  error: { code: 409, err_code: 10158, description: "duplicate message id is in process" },
+} as const;
 
 const PUBLISHED = /^H?PUB (\S+) (\S+) (?:\d+ )?(\d+)$/;
 const SUBSCRIBED = /^SUB (\S+)[*>] (\d+)$/;

@@ -1,5 +1,5 @@
 // needs: nats, release
-/** A short form of `npm run chaos -- --cluster newest`. */
+/** A short form of `npm run chaos -- --cluster`. */
 import { expect, test } from "bun:test";
 import { sized } from "../../support/sized.ts";
 import { check } from "./cluster/ledger.ts";
@@ -29,7 +29,6 @@ test("the check finds each kind of fault", () => {
 
 test("killed leaders and workers lose no job, repeat no saved step and miss no scheduled time", async () => {
   const { problems, workerKills } = await runClusterChaos({
-    version: "newest",
     jobs: sized(600, 2_000),
     leaderKills: 2,
   });

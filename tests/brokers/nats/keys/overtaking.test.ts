@@ -32,7 +32,7 @@ test("after a cluster has dropped it", async () => {
   const worker = appOn(nats.connect({ url: cluster.urls }), work);
   await insist(() => worker.drain());
   let sent = 0;
-  const openWebSocket = losing((subject) => subject.endsWith(".line") && sent++ % 3 === 0, UNCOMMITTED[1]);
+  const openWebSocket = losing((subject) => subject.endsWith(".line") && sent++ % 3 === 0, UNCOMMITTED);
   const producer = appOn(nats.connect({ url: cluster.urls, openWebSocket }));
   await producer.enqueueMany(work, jobsOf(0, 1, 2, 3, 4));
   await eventually(

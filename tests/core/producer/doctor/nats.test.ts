@@ -105,10 +105,3 @@ test("a user's stream that is nearly full, and expires jobs", async () => {
   );
   expect(await states()).toEqual(before);
 });
-
-test("a stream with a size on a server that drops jobs at that size", async () => {
-  await using nats = await startNatsAccount({ version: "2.9", config: "" });
-  await queueWithJobs(nats.connect(), "emails");
-  await nats.edit("EDDY_JOBS_emails", { max_bytes: 100_000 });
-  expectProblems(await examine(nats.connect()), /^failed durability: .*Update nats-server to 2\.10\.5/);
-});
