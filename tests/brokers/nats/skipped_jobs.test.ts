@@ -5,10 +5,12 @@
 import { expect, test } from "bun:test";
 import { cp, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { ACK, ids, idsOf, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
-import type { BrokerQueue, NewJob } from "../../../src/broker.ts";
+import { ACK, ids, idsOf, put, settle, take } from "../../../adapters/conformance/steps.ts";
+import { createJobs, queue as define } from "../../../runtimes/app/mod.ts";
+import type { BrokerQueue } from "../../../src/broker.ts";
 import { eventually } from "../../support/eventually.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
+import { until } from "../../support/until.ts";
 
 const nats = natsForFile();
 const newest = natsForFile(undefined, { version: "newest" });
@@ -26,38 +28,106 @@ async function run(queue: BrokerQueue, count: number): Promise<string[]> {
 }
 
 /** Restarts the server without the files of a queue's jobs. */
-async function restartEmpty({ name }: BrokerQueue): Promise<void> {
+async function restartEmpty({ name }: { name: string }): Promise<void> {
   await nats.server.shutDown();
   const folder = nats.server.messagesFolder(`EDDY_JOBS_${name}`);
   for (const file of await readdir(folder)) await rm(join(folder, file));
   await nats.kill();
 }
 
-async function forgetSequence(queue: BrokerQueue, more: Partial<NewJob> = {}): Promise<void> {
-  await put(queue, ...idsOf("old", 5).map((id) => job(id, more)));
+async function forgetSequence(queue: BrokerQueue): Promise<void> {
+  await put(queue, ...idsOf("old", 5));
   await run(queue, 5);
   await restartEmpty(queue);
+}
+
+/** Stores jobs as another program does, which repairs nothing. */
+async function publish(name: string, bodies: readonly string[], priority = "normal"): Promise<void> {
+  const subject = `eddy.jobs.${name}${priority === "normal" ? "" : `.${priority}`}`;
+  for (const body of bodies) await nats.operator.publish(subject, JSON.stringify(body));
+}
+
+/** An app with one queue, which notes the bodies that it runs. */
+function appOn(name: string, handler = async (_body: string) => {}) {
+  const [ran, warnings] = [[], []];
+  const work = define(name).handle(async ({ body }) => {
+    ran.push(body);
+    await handler(body);
+  });
+  const broker = () => nats.connect({ onWarning: (text) => warnings.push(text) });
+  const jobs = createJobs({ queues: [work], broker, log: () => {}, onError: () => {} });
+  return { jobs, work, ran, warnings, [Symbol.asyncDispose]: () => jobs.close() };
+}
+
+/** Runs five jobs, so that the consumer of this priority is ahead after `restartEmpty`. */
+async function runOld({ jobs, work }, priority = "normal"): Promise<void> {
+  for (const body of idsOf("old", 5)) await jobs.enqueue(work, body, { priority });
+  expect(await jobs.drain()).toMatchObject({ acked: 5 });
 }
 
 test.each([
   ["fewer jobs than before", 3, "normal"],
   ["more jobs than before", 8, "normal"],
   ["jobs of another priority", 3, "high"],
-] as const)("a new worker gets all that came meanwhile: %s", async (_, count, priority) => {
-  const name = nats.name();
-  await forgetSequence(await nats.open(name), { priority });
-  const wanted = idsOf("new", count);
-  await put(await nats.open(name), ...wanted.map((id) => job(id, { priority })));
-  const warnings: string[] = [];
-  const worker = await nats.open(name, { onWarning: (text) => warnings.push(text) });
-  expect(await run(worker, count)).toEqual(wanted);
-  expect(warnings).toEqual([expect.stringContaining(`eddy_${priority} of the stream EDDY_JOBS_${name}`)]);
+] as const)("a drain gets all that came meanwhile: %s", async (_, count, priority) => {
+  await using app = appOn(nats.name());
+  await runOld(app, priority);
+  await restartEmpty(app.work);
+  const { name } = app.work;
+  await publish(name, idsOf("new", count), priority);
+  await using next = appOn(name);
+  await next.jobs.drain();
+  expect(next.ran).toEqual(idsOf("new", count));
+  expect(next.warnings).toEqual([
+    expect.stringContaining(`eddy_${priority} of the stream EDDY_JOBS_${name}`),
+  ]);
+});
+
+test.each(["normal", "high"])("a running worker repairs the consumer by itself: %s", async (priority) => {
+  await using app = appOn(nats.name());
+  await runOld(app, priority);
+  await app.jobs.start();
+  await restartEmpty(app.work);
+  await publish(app.work.name, ["new"], priority);
+  await until("the new job runs", () => app.ran.includes("new"));
+  expect(app.warnings).toEqual([expect.stringContaining("would skip jobs")]);
+});
+
+test("a running drain repairs the consumer by itself", async () => {
+  await using app = appOn(nats.name(), async (body) => {
+    if (body !== "crash") return;
+    await restartEmpty(app.work);
+    await publish(app.work.name, ["new"]);
+  });
+  await runOld(app);
+  await app.jobs.enqueue(app.work, "crash");
+  await app.jobs.drain();
+  expect(app.ran.slice(5)).toEqual(["crash", "new"]);
 });
 
 test.each([
-  ["2.10", nats, "Update nats-server"],
-  ["the newest server", newest, "Check that the server's disk has room"],
-])("if the stream's files miss the last acks, the advice fits %s", async (_, on, advice) => {
+  ["a new producer", {}],
+  ["a new producer", { id: "new", priority: "high" }],
+  ["a producer that reconnects", {}],
+])("the job of %s outlasts a second restart before any worker connects: %j", async (who, options) => {
+  const name = nats.name();
+  await using old = appOn(name);
+  await runOld(old, options.priority);
+  await restartEmpty(old.work);
+  await using fresh = appOn(name);
+  const { jobs, work } = who === "a new producer" ? fresh : old;
+  await jobs.enqueue(work, "new", options);
+  await nats.server.shutDown();
+  await nats.kill();
+  await using worker = appOn(name);
+  await worker.jobs.drain();
+  expect(worker.ran).toEqual(["new"]);
+});
+
+test.each([
+  ["2.10", nats],
+  ["the newest server", newest],
+])("a consumer is repaired if the stream's files miss the last acks, on %s", async (_, on) => {
   const name = on.name();
   await put(await on.open(name), "a", "b");
   const folder = on.server.messagesFolder(`EDDY_JOBS_${name}`);
@@ -72,7 +142,7 @@ test.each([
   await on.kill();
   const warnings: string[] = [];
   await take(await on.open(name, { onWarning: (text) => warnings.push(text) }));
-  expect(warnings).toEqual([expect.stringContaining(`creates it again. ${advice}`)]);
+  expect(warnings).toEqual([expect.stringContaining("check that its disk has room")]);
 });
 
 test("workers that reconnect together get the jobs that come later", async () => {
@@ -96,11 +166,12 @@ test("an ack that is sent again deletes no new job with the same sequence", asyn
     ({ length }) => length > 0,
   );
   await restartEmpty(queue);
-  await put(await nats.open(queue.name), "new");
+  await publish(queue.name, ["new"]);
   expect(await settle(queue, held, ACK)).toEqual(["done"]);
   await nats.server.shutDown();
   await nats.kill();
-  expect(await queue.find?.("new")).toMatchObject({ id: "new" });
+  const { message } = await nats.operator.api(`STREAM.MSG.GET.EDDY_JOBS_${queue.name}`, { seq: 1 });
+  expect(atob(message.data)).toBe('"new"');
 });
 
 test("after any other restart the consumer stays, and a held job is not delivered again", async () => {
