@@ -5,6 +5,7 @@
  */
 import type { NewJob } from "../../../src/broker.ts";
 import { byteLength, shownId, TooLargeError } from "../../kit/core.ts";
+import type { NatsQueueState } from "../queue_state.ts";
 import { asciiJson, HEADER, type HeaderList, headerBytes, ownHeaders } from "./envelope.ts";
 
 /** The server refuses headers of 65,536 bytes. */
@@ -18,8 +19,13 @@ const ENQUEUE_ROOM = 256;
 /** A dead letter keeps at least so many bytes of its error. */
 const MIN_ERROR_BYTES = 200;
 
-/** Refuses a new job that would leave no room for the headers of a retry or a dead letter. */
-export function assertNewJobFits(job: NewJob, maxMessageBytes: number): void {
+/**
+ * Refuses a new job that would leave no room for the headers of a retry or a dead letter.
+ *
+ * @param target the job's queue. Of another queue, only the server's limits are known.
+ */
+export function assertNewJobFits(queue: NatsQueueState, job: NewJob, target: string): void {
+  const maxMessageBytes = target === queue.name ? queue.maxMessageBytes : queue.link.maxPayload;
   const bytes = headerBytes(ownHeaders(job)) + 2 * job.id.length + ENQUEUE_ROOM;
   const refusal = refusalOf(job, bytes, SERVER_HEADER_BYTES - MOVE_ROOM, maxMessageBytes);
   if (refusal !== undefined) throw refusal;
