@@ -107,21 +107,23 @@ test("a running drain repairs the consumer by itself", async () => {
 
 test.each([
   ["a new producer", {}],
-  ["a new producer", { id: "new", priority: "high" }],
+  ["a new producer", { priority: "high" }],
   ["a producer that reconnects", {}],
-])("the job of %s outlasts a second restart before any worker connects: %j", async (who, options) => {
+])("the jobs of %s outlast a second restart before any worker connects: %j", async (who, options) => {
   const name = nats.name();
   await using old = appOn(name);
   await runOld(old, options.priority);
   await restartEmpty(old.work);
   await using fresh = appOn(name);
   const { jobs, work } = who === "a new producer" ? fresh : old;
-  await jobs.enqueue(work, "new", options);
+  // The server deletes nothing until the stream has caught up with the consumer.
+  const bodies = idsOf("new", 8);
+  for (const body of bodies) await jobs.enqueue(work, body, options);
   await nats.server.shutDown();
   await nats.kill();
   await using worker = appOn(name);
   await worker.jobs.drain();
-  expect(worker.ran).toEqual(["new"]);
+  expect(worker.ran).toEqual(bodies);
 });
 
 test.each([
