@@ -15,6 +15,8 @@ export interface Account {
   readonly maxStreams: number;
   /** The part of `maxBytes` that is used. */
   readonly bytes: number;
+  /** The sum of the streams' `max_bytes`. */
+  readonly reservedBytes: number;
   /** The most bytes of all streams together. */
   readonly maxBytes: number;
   readonly maxStreamBytes: number;
@@ -26,6 +28,8 @@ interface Usage {
   readonly streams: number;
   readonly storage: number;
   readonly memory: number;
+  readonly reserved_storage: number;
+  readonly reserved_memory: number;
   readonly limits: AccountLimits;
 }
 
@@ -49,6 +53,7 @@ export async function readAccount(
     maxStreams: bound(limits.max_streams),
     // The server counts each replica as used. A tier's limit is for one replica, and an account's for all.
     bytes: (isFile ? usage.storage : usage.memory) / replicas,
+    reservedBytes: isFile ? usage.reserved_storage : usage.reserved_memory,
     maxBytes: bound(storageOf(usage)) / (tier ? 1 : replicas),
     maxStreamBytes: bound(isFile ? limits.storage_max_stream_bytes : limits.memory_max_stream_bytes),
     permitsOnlyOneCopy,
