@@ -1,5 +1,5 @@
 // needs: nats, history
-/** If only some programs set `keepIds`, the one that enqueues a job decides whether its id is kept. */
+/** Programs of 0.8.0, which keeps no ids, share a queue with today's. */
 import { afterAll, expect, test } from "bun:test";
 import { PermanentError, queue } from "../../runtimes/app/mod.ts";
 import { appOn } from "../brokers/nats/keys/apps.ts";
@@ -15,11 +15,9 @@ const nats = natsForFile(undefined, { version: "newest" });
 const IDS = ["done", "failed", "retrying", "waiting"];
 
 test.each([
-  ["on", "off", "on", IDS],
-  ["on", "off", "off", IDS],
-  ["on", "on", "0.8.0", IDS],
-  ["on", "0.8.0", "on", ["retrying", "waiting"]],
-  ["off", "on", "on", []],
+  ["today", "today", "0.8.0", IDS],
+  ["today", "0.8.0", "today", ["retrying", "waiting"]],
+  ["0.8.0", "today", "today", ["done", "failed", "retrying"]],
 ])("with producer %s and worker %s, the next producer (%s) finds %j taken", async (...row) => {
   await using stack = new AsyncDisposableStack();
   const work = queue(nats.name()).handle((job) => {
@@ -27,8 +25,7 @@ test.each([
     if (job.id === "retrying") return job.retry({ delay: "1h" });
   });
   const [producer, worker, next] = row.slice(0, 3).map((kind) => {
-    const broker =
-      kind === "0.8.0" ? new OlderBroker({ url: nats.server.url }) : nats.connect({ keepIds: kind === "on" });
+    const broker = kind === "0.8.0" ? new OlderBroker({ url: nats.server.url }) : nats.connect();
     return stack.adopt(appOn(broker, work), (app) => app.close());
   });
   const jobs = IDS.map((id) => ({ body: id, id }));

@@ -76,7 +76,8 @@ while (role === "producer") {
           isRetried,
         };
         const priority = (["high", "normal", "low"] as const)[Math.floor(Math.random() * 3)]!;
-        await jobs.enqueue(target, body, { delay, priority });
+        const id = Math.random() < 0.5 ? { id: `own:${crypto.randomUUID()}` } : {};
+        await jobs.enqueue(target, body, { delay, priority, ...id });
         print({ ...body, kind: "accepted" });
         await Bun.sleep(15);
       }

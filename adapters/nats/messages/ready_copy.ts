@@ -73,8 +73,9 @@ export async function makeReady(
 ): Promise<void> {
   const { subject, sequence } = stored;
   const copy = readyCopy(queue.names, stored);
-  await publishMessage(api, copy);
+  const ack = await publishMessage(api, copy);
   queue.stored(copy.subject);
+  await queue.adoption.copied(api, stored, ack.sequence);
   await removeMessage(api, locationOf(queue.names, subject, sequence).stream, sequence);
 }
 

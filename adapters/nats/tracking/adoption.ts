@@ -14,7 +14,7 @@ import type { StreamInfo } from "nats.ws";
 import type { Settlement } from "../../../src/broker.ts";
 import { allEnded, BrokerError, BrokerRefusedError, SEED_HEADER } from "../../kit/core.ts";
 import { getMessage, removeMessage } from "../connection/batched_requests.ts";
-import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
+import { type JetStreamApi, JetStreamError, type StoredMessage } from "../connection/jetstream_api.ts";
 import { isOccurrenceId } from "../ids/generated_ids.ts";
 import { hasKeptId } from "../ids/kept_ids.ts";
 import { type Envelope, readEnvelope } from "../messages/envelope.ts";
@@ -109,11 +109,16 @@ export class Adoption {
     throw new BrokerError("nats", api.verb, message, { unchanged: true });
   }
 
-  /** Continues the pass for a worker or drain, until `isOver` returns true. */
-  async keepUp(api: JetStreamApi, isOver: () => boolean): Promise<void> {
+  /** Continues the pass for a worker or drain, until that is done or the connection closes. */
+  async keepUp(api: JetStreamApi): Promise<void> {
     await this.#load(api);
     if (this.isDone && !this.#isMarked) await this.#saveInMetadata(api);
-    while (this.needsUpkeep && (await this.#nextSlice(api)) === "outOfTime") if (isOver()) return;
+    while (this.needsUpkeep) if ((await this.#nextSlice(api)) !== "outOfTime") return;
+  }
+
+  /** Gives a job that a search has met its record, if it needs one. */
+  async met(api: JetStreamApi, stored: StoredMessage): Promise<void> {
+    if (this.takes(readEnvelope(stored.headers))) await this.#adoptStored(api, stored);
   }
 
   /** Gives claimed jobs the records that their takeover looks for. Never rejects: they can run without. */
@@ -261,7 +266,7 @@ export class Adoption {
     if (!store.exists || (this.isDone && !this.#isMarked)) await this.#saveInMetadata(api);
   }
 
-  /** A client needs no permission for this. */
+  /** Does nothing for a user who may not change the stream. */
   async #saveInMetadata(api: JetStreamApi): Promise<void> {
     if (!this.#mayUpdateStream) return;
     const { config } = await this.#queue.describe(api);
@@ -272,7 +277,7 @@ export class Adoption {
       await api.ask(`STREAM.UPDATE.${config.name}`, { ...config, metadata });
       this.#isMarked = doneAt > 0;
     } catch (error) {
-      if (!(error instanceof BrokerRefusedError)) throw error;
+      if (!(error instanceof BrokerRefusedError || error instanceof JetStreamError)) throw error;
       this.#mayUpdateStream = false;
     }
   }

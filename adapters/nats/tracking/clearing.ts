@@ -12,7 +12,16 @@ import { freeIds } from "../ids/freed_ids.ts";
 import { hasOwnId } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { Lookup } from "./lookup.ts";
-import { cancelled, hasEnded, isPending, JOB, type JobRecord, onlyKeepsSignals, trailOf } from "./record.ts";
+import {
+  cancelled,
+  hasEnded,
+  isAdopted,
+  isPending,
+  JOB,
+  type JobRecord,
+  onlyKeepsSignals,
+  trailOf,
+} from "./record.ts";
 import type { JobEntry, JobRecords } from "./record_store.ts";
 
 interface ClearingDeps {
@@ -38,7 +47,7 @@ export async function clearJobs(
   const { queue, records } = deps;
   let isFull =
     (await queue.store.has(api, `${JOB}.>`)) && isNearlyFull(await api.streamInfo(queue.names.state));
-  // The message of a cancelled job may have stayed. See `guardsOthers`.
+  // An earlier release may have left the message of a cancelled job behind.
   const stayed: JobRecord[] = [];
   const seen = new Set<string>();
   const before = await cancelEach(api, deps, async (entry) => {
@@ -160,7 +169,8 @@ async function tombstoneIfPurged(
   states: readonly JobState[],
   record: JobRecord | undefined,
 ): Promise<JobRecord | undefined> {
-  if (record?.message === undefined || record.state === "held") return undefined;
+  // An adopted job may have moved on without its record, which keeps no id meanwhile.
+  if (record?.message === undefined || record.state === "held" || isAdopted(record)) return undefined;
   const were = [
     record.message.isPaced ? "ready" : record.message.state,
     await clearedAs(api, lookup, record),
