@@ -15,6 +15,7 @@ import type { Refusal } from "../ids/holders.ts";
 import { windowToKeep, withKeptWindow } from "../ids/kept_ids.ts";
 import { asciiJson, HEADER, type HeaderList, ownHeaders, toNats } from "../messages/envelope.ts";
 import { locationOf, newUid } from "../messages/identity.ts";
+import { fitDeadLetter } from "../messages/size_limits.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { levelTail, lineTail } from "../streams/names.ts";
 import { isPlainText } from "../tracking/holding.ts";
@@ -63,7 +64,7 @@ export async function moveIn(
       stream,
       subject,
       payload: job.body,
-      headers: toNats(all),
+      headers: toNats(fitDeadLetter(all)),
     });
     queue.stored(subject);
     await results.forget(api, older[at] ?? [], ack, stream);
