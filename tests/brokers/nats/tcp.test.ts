@@ -104,6 +104,7 @@ async function twoNodes(linesOfFirst = "") {
     stopped(
       await startNats({
         name,
+        version: "newest",
         jetStream: false,
         config: `cluster { name: c, host: "127.0.0.1", ${cluster} }\n${lines}`,
       }),
