@@ -89,7 +89,7 @@ interface Row {
 
 const TABLE: Record<string, Row> = {
   enqueueMany: { most: [3, 4], call: (app) => app.add() },
-  "enqueueMany with ids": { most: [3, 18], call: (app) => app.addWithIds() },
+  "enqueueMany with ids": { most: [3, 11], call: (app) => app.addWithIds() },
   "enqueueMany with keys": { most: [3, 18], call: (app) => app.add((n) => ({ key: `k${n}` })) },
   "enqueueMany with debouncing": {
     most: [3, 28],

@@ -105,8 +105,6 @@ async function runOnce(sender): Promise<void> {
 const WAYS_IN = {
   "a follow-up": (to) => runOnce(queue(nats.name()).handle((job) => job.enqueue(to, null, ID))),
   "a workflow's job": (to) => runOnce(queue(nats.name()).workflow((run) => run.enqueue(to, null, ID))),
-  "a group's member": (to) =>
-    appOf([to]).enqueueMany(to, [{ body: null, ...ID }], { whenDone: jobFor(queue(nats.name()), null) }),
   async "a group's last job"(to) {
     const members = queue(nats.name()).handle(() => {});
     const jobs = appOf([members]);

@@ -96,15 +96,16 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("on nats-server %s", (versi
       await isDuplicate();
       await finishNext(queue, waitFor(["go"]));
       return {
-        first: (one) => one.cancel("a").catch(String),
+        first: (one) => one.cancel("a"),
         async second(one) {
           await one.cancel("a");
           return isDuplicate();
         },
-        async check(_, wasDuplicate) {
+        async check(cancelledState, wasDuplicate) {
           // The first cancel may not have freed the id yet.
           if (wasDuplicate) await isDuplicate();
-          expect(await isDuplicate()).toBe(true);
+          // A cancel that begins late takes the next job, which is the only ready one.
+          expect(await isDuplicate()).toBe(cancelledState !== "ready");
         },
       };
     }));

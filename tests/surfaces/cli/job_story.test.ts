@@ -175,8 +175,7 @@ describe.each(["sqlite", "redis", "nats"])("attempts on %s", (name) => {
     // A dead letter keeps the stack of its last thrown error.
     if (script === "A dead")
       expect(job.failures).toMatchObject([{ stack: expect.stringContaining("job_story") }]);
-    // NATS tells only the worker how often it has delivered a message. So the row comes later.
-    expect(rows).toEqual(name === "nats" && script === "crash look" ? [] : expected);
+    expect(rows).toEqual(expected);
   });
 });
 
