@@ -9,11 +9,20 @@ import { type NatsServer, type NatsVersion, startNats } from "./nats_server.ts";
 import { Operator } from "./nats_tap.ts";
 import { TcpLink } from "./tcp_link.ts";
 
-const SIZE = 3;
 /** The time limit for electing leaders and for catching up, in milliseconds. */
 const READY_MS = 60_000;
 /** The longest that a new cluster usually takes until its leader knows all nodes, in milliseconds. */
 const KNOWN_MS = 15_000;
+
+interface ClusterOptions {
+  /** `cutOff` needs this. Default true. */
+  readonly canBeCut?: boolean;
+  /** The number of nodes. Default 3. */
+  readonly size?: number;
+  /** Additional lines for each node's configuration. */
+  readonly config?: readonly string[];
+  readonly domain?: string;
+}
 
 /** The connection between two nodes. */
 interface Link {
@@ -60,9 +69,12 @@ export class NatsCluster {
     this.#links = links;
   }
 
-  /** Starts the nodes. Resolves when they have elected a leader. `cutOff` needs `canBeCut`. */
-  static async start(version: NatsVersion = "newest", { canBeCut = true } = {}): Promise<NatsCluster> {
-    const ports = await Promise.all(Array.from({ length: SIZE }, () => freePort()));
+  /** Starts the nodes. Resolves when they have elected a leader. */
+  static async start(
+    version: NatsVersion = "newest",
+    { canBeCut = true, size = 3, config = [], domain }: ClusterOptions = {},
+  ): Promise<NatsCluster> {
+    const ports = await Promise.all(Array.from({ length: size }, () => freePort()));
     const links: Link[] = [];
     // Each node has to name all others. Otherwise it expects a smaller cluster, whose leader may omit one.
     for (const from of ports.keys()) {
@@ -82,10 +94,11 @@ export class NatsCluster {
           .map(({ tcp }) => `"nats-route://127.0.0.1:${tcp.port}"`);
         return startNats({
           version,
+          domain,
           name: `node-${index}`,
           // Nodes also connect to the addresses that others advertise. This one hangs up, so the links stay
           // the only way.
-          config: `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, advertise: "127.0.0.1:${canBeCut ? deadEnd.port : port}", routes: [${routes}] }`,
+          config: `cluster { name: "eddy", host: "127.0.0.1", port: ${port}, advertise: "127.0.0.1:${canBeCut ? deadEnd.port : port}", routes: [${routes}] }\n${config[index] ?? ""}`,
         });
       }),
     );

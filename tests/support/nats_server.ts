@@ -23,6 +23,8 @@ export interface NatsServerOptions {
   readonly maxFileStore?: number;
   /** The most messages of a pull. Default: no limit. */
   readonly maxRequestBatch?: number;
+  /** The name by which leaf nodes reach its JetStream. */
+  readonly domain?: string | undefined;
   /** Its name in a cluster. Default `eddy-test`. */
   readonly name?: string;
   /** Default 0, for a free port. */
@@ -53,8 +55,9 @@ export class NatsServer {
     this.#directory = directory;
     this.#lines = options.config ?? "";
     this.#jetStream = options.jetStream ?? true;
-    const { maxFileStore, maxRequestBatch } = options;
-    const limit =
+    const { domain, maxFileStore, maxRequestBatch } = options;
+    const more =
+      (domain === undefined ? "" : `, domain: ${domain}`) +
       (maxFileStore === undefined ? "" : `, max_file_store: ${maxFileStore}`) +
       (maxRequestBatch === undefined ? "" : `, limits { max_request_batch: ${maxRequestBatch} }`);
     this.#config = (jetStream) => `
@@ -62,7 +65,7 @@ export class NatsServer {
       port: ${port}
       server_name: "${options.name ?? "eddy-test"}"
       max_payload: ${options.maxPayload ?? 8 * 1024 * 1024}
-      ${!jetStream ? "" : `jetstream { store_dir: "${join(directory, "store")}"${limit} }`}
+      ${!jetStream ? "" : `jetstream { store_dir: "${join(directory, "store")}"${more} }`}
       websocket { host: "127.0.0.1", port: ${webSocketPort}, no_tls: true }
       ${this.#lines}
     `;
@@ -98,6 +101,12 @@ export class NatsServer {
     await this.shutDown();
     this.#lines = lines;
     await this.restart();
+  }
+
+  /** Kills the process and removes its streams, like a machine that is lost. */
+  async loseDisk(): Promise<void> {
+    await this.kill();
+    await rm(join(this.#directory, "store"), { recursive: true });
   }
 
   /** Kills the process, like a crash. Resolves when it has ended. */

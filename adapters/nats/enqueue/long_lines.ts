@@ -15,7 +15,7 @@ import { type AwaitedJobs, roundsOf } from "./overtaking.ts";
 /** A part's rounds take about this share of the timeout. After that time, a try begins no further part. */
 const PART_SHARE = 1 / 4;
 /** A cluster's commit can take much longer than a round trip. */
-const MAX_ROUNDS = 32;
+const MAX_ROUNDS = 16;
 /** A result waits for the next try for this many timeouts. */
 const KEPT_TIMEOUTS = 10;
 

@@ -16,7 +16,7 @@ interface OrderedJob {
 }
 
 /** The jobs that must be stored before the next job of their key is sent. */
-export type AwaitedJobs = ReadonlySet<OrderedJob> & { jobs: ReadonlySet<OrderedJob>; until: number };
+export type AwaitedJobs = ReadonlySet<OrderedJob>;
 
 /** An enqueue's place among those that overlap. */
 export interface PlaceInOrder {
@@ -46,15 +46,14 @@ export async function mayBeOvertaken(
   api: JetStreamApi,
   jobs: readonly OrderedJob[],
 ): Promise<AwaitedJobs> {
-  const wrap = (jobs: Set<OrderedJob>): AwaitedJobs => Object.assign(jobs, { jobs, until: Infinity });
   const inLines = jobs.filter(({ job }) => job.key !== undefined && !(job.delayMs > 0));
   const followed = [...Map.groupBy(inLines, ({ job }) => job.key).values()].flatMap((line) =>
     line.slice(0, -1),
   );
-  if (followed.length === 0) return wrap(new Set());
+  if (followed.length === 0) return new Set();
   // A stream drops messages while its leader changes.
   const mayBeDropped = api.session.isClustered && (await queue.throttle.ledger.read(api))?.perKey?.ordered;
-  return wrap(new Set(mayBeDropped ? followed : await withFreedIds(queue, api, followed)));
+  return new Set(mayBeDropped ? followed : await withFreedIds(queue, api, followed));
 }
 
 /** The server first takes these jobs for duplicates. With a window of 0, they have a new message id at once. */
@@ -80,8 +79,4 @@ export function roundsOf(jobs: readonly OrderedJob[], awaited?: AwaitedJobs): nu
     return round;
   });
   return [...byRound.values()];
-}
-
-export function inRounds(_: NatsQueueState, jobs: readonly OrderedJob[], awaited?: AwaitedJobs): number[][] {
-  return roundsOf(jobs, awaited);
 }

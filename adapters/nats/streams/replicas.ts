@@ -12,9 +12,12 @@ export const CLUSTER_REPLICAS = 3;
 
 export const ONE_COPY = "To accept that the loss of one node loses jobs, add ?replicas=1 to the URL";
 
-/** Returns the number to ask for. A lone server can have a cluster's name, and then refuses three. */
+/**
+ * Returns the number to ask for. A leaf node does not say if its hub is a cluster, and a lone server can have
+ * a cluster's name. Where there is no cluster, the server refuses three with an error of its own.
+ */
 export function defaultReplicas(session: NatsSession): number {
-  return session.isClustered ? CLUSTER_REPLICAS : 1;
+  return session.isClustered || !session.hasJetStream ? CLUSTER_REPLICAS : 1;
 }
 
 /** True if a cluster stores this stream. Only the list of streams tells that for a stream with one copy. */

@@ -31,7 +31,7 @@ function queueOn(
   options: Partial<NatsBrokerOptions> = {},
   requestTimeoutMs = LONG.requestTimeoutMs,
 ): BrokerQueue {
-  const broker = new NatsBroker({ url: cluster.urls[node] as string, replicas: 3, ...options });
+  const broker = new NatsBroker({ url: cluster.urls[node] as string, ...options });
   brokers.push(broker);
   return broker.queue(name, { ...LONG, requestTimeoutMs });
 }
@@ -68,7 +68,7 @@ test("six clients open a new queue at the same time, and all can use it at once"
 
 test("a queue with fewer replicas than requested is refused, with the commands that change it", async () => {
   await queueOn(0, "few", { replicas: 1 }).open();
-  const error = await queueOn(1, "few")
+  const error = await queueOn(1, "few", { replicas: 3 })
     .open()
     .catch((thrown: unknown) => thrown);
   expect(error).toBeInstanceOf(BrokerRefusedError);
@@ -82,7 +82,7 @@ test("a queue with fewer replicas than requested is refused, with the commands t
     await operator.api(`STREAM.UPDATE.${stream}`, { ...config, num_replicas: 3 });
   }
   await operator.close();
-  await queueOn(1, "few").open();
+  await queueOn(1, "few", { replicas: 3 }).open();
 });
 
 test("a producer and two workers continue while the leader is cut off from the others", async () => {

@@ -22,7 +22,7 @@ beforeAll(async () => {
 afterAll(() => stack.disposeAsync());
 
 /** Returns an app whose queue has the dead letter "a". */
-async function withDeadLetter(name, broker = new NatsBroker({ url: urls, keepIds: true })) {
+async function withDeadLetter(name, broker = new NatsBroker({ url: urls })) {
   const work = queue(name).handle((job) => job.deadLetter("as planned"));
   const jobs = stack.adopt(appOn(broker, work), (one) => one.close());
   const enqueue = () => insist(() => jobs.enqueue(work, 1, { id: "a" }));
@@ -37,7 +37,7 @@ async function withDeadLetter(name, broker = new NatsBroker({ url: urls, keepIds
 test(
   "a kept id stays taken if a cluster reports its job's message as missing",
   async () => {
-    const jobs = stack.adopt(appOn(new NatsBroker({ url: urls, keepIds: true })), (one) => one.close());
+    const jobs = stack.adopt(appOn(new NatsBroker({ url: urls })), (one) => one.close());
     const enqueue = () => insist(() => jobs.enqueue(queue("mails", { dedupeWindow: 100 }), 1, { id: "a" }));
     await enqueue();
     // A purge stands for a node that lacks the message. Then the server forgets the id.
@@ -62,7 +62,7 @@ test(
 test(
   "a run's successor stays out if a cluster reports the message of a job with its id as missing",
   async () => {
-    const broker = new NatsBroker({ url: urls, keepIds: true });
+    const broker = new NatsBroker({ url: urls });
     const jobs = stack.adopt(appOn(broker), (one) => one.close());
     await insist(() => jobs.enqueue(queue("runs"), 1, { id: "a" }));
     await operator.api("STREAM.PURGE.EDDY_JOBS_runs");
@@ -82,9 +82,7 @@ test(
     const work = queue("twins", { dedupeWindow: 100 }).handle(() => {}, {
       limits: { perKey: { ordered: true } },
     });
-    const jobs = stack.adopt(appOn(new NatsBroker({ url: proxy.url, keepIds: true }), work), (one) =>
-      one.close(),
-    );
+    const jobs = stack.adopt(appOn(new NatsBroker({ url: proxy.url }), work), (one) => one.close());
     await insist(() => jobs.drain());
     proxy.delay(50, 50);
     // A cluster gets the jobs of an ordered key one by one.
