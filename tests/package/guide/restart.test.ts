@@ -123,7 +123,7 @@ const STORIES = {
     expect(await act("await jobs.drain();", counts)).toMatchObject([{ ready: 1, failed: 0 }]);
     await eddy("eddy resume");
     await edit("mails.ts", /export const mails.+/s, sampleWith("mailsNamed").replace(/^import.+/gm, ""));
-    await edit("worker.ts", /^([^]+queues: \[)/, 'import { oldMails } from "./mails.ts";\n$1oldMails, ');
+    await edit("worker.ts", /^(.+queues: \[)/s, 'import { oldMails } from "./mails.ts";\n$1oldMails, ');
     await act(curl("8787/mails"));
     await act(DRAIN);
     expect(called()).toEqual(["/mail", "/mail", "/mail", "/pager"]);
