@@ -8,7 +8,7 @@ import { pageAt } from "./pages.ts";
 
 const OPERATIONS = ["publish", "subscribe"] as const;
 
-/** The lists: of a queue, of a source, and of a queue's state. */
+/** The lists: of a queue, and of a source. */
 export const WHOLE_BLOCKS: readonly string[] = pageAt("docs/reference/brokers/nats.md")
   .blocks.map(({ body }) => body.trim())
   .filter((body) => body.startsWith("permissions {"));
@@ -17,6 +17,9 @@ export const WHOLE_BLOCKS: readonly string[] = pageAt("docs/reference/brokers/na
 export const BLOCKS: readonly string[] = WHOLE_BLOCKS.map((block) =>
   block.replace(/, "\$JS\.ACK\.\*\.\*\.[^"]+"/, ""),
 );
+
+/** The parts of a queue's list. */
+export const PART = { enqueue: 0, run: 1, state: 2, maintain: 3, create: 4, manage: 5 } as const;
 
 export interface Entry {
   readonly operation: (typeof OPERATIONS)[number];

@@ -5,7 +5,6 @@ import { execFileSync } from "node:child_process";
 import { queue } from "../../runtimes/app/mod.ts";
 import { entriesOf, granted } from "../support/nats_rights.ts";
 import { type NatsVersion, startNats } from "../support/nats_server.ts";
-import { sized } from "../support/sized.ts";
 import { until } from "../support/until.ts";
 import { ROOT, unpack } from "./stored/releases.ts";
 
@@ -58,7 +57,7 @@ async function deployment(version: NatsVersion, roots: readonly string[]) {
   return Object.assign(stack, { as, errors });
 }
 
-for (const version of sized(["2.9", "newest"], ["2.9", "2.10", "newest"]))
+for (const version of ["2.10", "newest"] as const)
   describe.each([
     ["streams of 0.6.0", [release.root]],
     ["streams of 0.6.0 that their owner has opened since", [release.root, ROOT]],
@@ -81,10 +80,12 @@ for (const version of sized(["2.9", "newest"], ["2.9", "2.10", "newest"]))
         retried: {},
       };
       for (const way of ["drain", "start"]) {
+        // An id needs the permissions for the state.
+        const hasState = user === "stateWorker";
         const [producer, worker] = [await app.as("producer"), await app.as(user, [emails])];
         if (way === "start") await worker.start();
-        for (const [body, options] of Object.entries({ ...sent, named: { id: way } }))
-          await producer.enqueue(emails, body, options);
+        for (const [body, options] of Object.entries({ ...sent, named: hasState ? { id: way } : {} }))
+          await ("id" in options ? worker : producer).enqueue(emails, body, options);
         await until("all jobs have run", async () => {
           if (way === "drain") await worker.drain(NO_WAIT);
           return ran.length >= Object.keys(sent).length;

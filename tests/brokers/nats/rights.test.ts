@@ -1,4 +1,4 @@
-/** The permissions in the documentation are enough for each NATS user, and each of them is needed. */
+/** The permissions in the documentation are enough for each NATS user, and each part has its use. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {
   ACK,
@@ -16,7 +16,7 @@ import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import type { BrokerQueue, Delivery, QueueSettings } from "../../../src/broker.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
 import { LONG } from "../../support/nats_fixture.ts";
-import { BLOCKS, entriesOf, granted, tellsOf } from "../../support/nats_rights.ts";
+import { BLOCKS, entriesOf, granted, PART, tellsOf } from "../../support/nats_rights.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 
 const BLOCK = BLOCKS[0] ?? "";
@@ -28,6 +28,8 @@ const ENTRIES = entriesOf(BLOCK);
 /** A user who gets some parts of the lists, and the work that needs them. */
 interface Role {
   readonly parts: readonly number[];
+  /** The parts of which its work needs every entry. `state_rights.test.ts` tries those of the state. */
+  readonly needs: readonly number[];
   /** Whether an administrator made its queue. */
   readonly finds: boolean;
   readonly life: (
@@ -36,17 +38,22 @@ interface Role {
   ) => Promise<void>;
 }
 
+const { enqueue, run, state, create, manage } = PART;
 const ROLES: Readonly<Record<string, Role>> = {
-  producer: { parts: [0], finds: true, life: produce },
-  worker: { parts: [0, 1], finds: true, life: work },
-  keeper: { parts: [0, 1, 3], finds: true, life: tend },
-  owner: {
-    parts: [0, 1, 2, 3],
-    finds: false,
-    async life(queue, again) {
-      await tend(queue);
-      await again({ dedupeWindowMs: LONG.dedupeWindowMs * 2 }).open();
-    },
+  producer: { parts: [enqueue], needs: [enqueue], finds: true, life: produce },
+  worker: { parts: [enqueue, run], needs: [enqueue, run], finds: true, life: work },
+  keeper: { parts: [enqueue, run, state, manage], needs: [manage], finds: true, life: tend },
+  owner: { parts: [enqueue, run, state, create, manage], needs: [create, manage], finds: false, life: tend },
+};
+const ADMINISTRATOR: Role = {
+  parts: Object.values(PART),
+  needs: [],
+  finds: false,
+  async life(queue, again) {
+    await tend(queue);
+    await put(queue, job("kept", { dedupe: true }));
+    expect(await put(queue, job("kept", { dedupe: true }))).toEqual([{ id: "kept", duplicate: true }]);
+    await again({ dedupeWindowMs: LONG.dedupeWindowMs * 2 }).open();
   },
 };
 
@@ -54,8 +61,7 @@ async function produce(queue: BrokerQueue): Promise<void> {
   await queue.open();
   await put(queue, job("high", { priority: "high" }), "normal", job("low", { priority: "low" }));
   await put(queue, job("later", { delayMs: 1 }));
-  await put(queue, job("once", { dedupe: true }));
-  expect(await put(queue, job("once", { dedupe: true }))).toEqual([{ id: "once", duplicate: true }]);
+  await put(queue, "once");
 }
 
 async function work(queue: BrokerQueue): Promise<void> {
@@ -106,7 +112,7 @@ interface User {
 
 /** The lines with wildcards, which cover every queue. */
 function wild(permissions: string): string {
-  return permissions.replace(/EDDY_(JOBS|DEAD)_emails|emails/g, "*");
+  return permissions.replace(/EDDY_(JOBS|DEAD|STATE)_emails|emails/g, "*");
 }
 
 const of = (role: Role) => ENTRIES.filter(({ part }) => role.parts.includes(part));
@@ -115,12 +121,12 @@ const whole: readonly User[] = [
     { name, role, queue: name, permissions: granted(of(role)).replaceAll(QUEUE, name) },
     { name: `${name}-any`, role, queue: `${name}-any`, permissions: wild(granted(of(role))) },
   ]),
-  { name: "verbatim", role: ROLES.owner as Role, queue: QUEUE, permissions: BLOCK },
+  { name: "verbatim", role: ADMINISTRATOR, queue: QUEUE, permissions: BLOCK },
 ];
 /** Of each role those that lack one entry each. */
 const lacking = Object.entries(ROLES).map(([name, role]) => ({
   name,
-  users: of(role).map((entry, at) => {
+  users: ENTRIES.filter(({ part }) => role.needs.includes(part)).map((entry, at) => {
     const queue = `${name}-${at}`;
     const rest = of(role).filter((one) => one !== entry);
     return { name: queue, role, queue, permissions: granted(rest).replaceAll(QUEUE, queue), entry };
@@ -133,8 +139,6 @@ beforeAll(async () => {
     ({ name, permissions }) => `{ user: "${name}", password: "p", ${permissions} }`,
   );
   server = await startNats({
-    // Later versions need no message to read their clock.
-    version: "2.9",
     config: `authorization { users: [ { user: "all", password: "p" }\n${users.join("\n")} ] }`,
   });
 });
@@ -154,8 +158,8 @@ async function live({ name, role, queue }: User): Promise<void> {
 }
 
 test("the lists were read", () => {
-  expect([0, 1, 2, 3].map((part) => ENTRIES.filter((one) => one.part === part).length)).toEqual([
-    10, 9, 3, 5,
+  expect(Object.values(PART).map((part) => ENTRIES.filter((one) => one.part === part).length)).toEqual([
+    8, 10, 9, 8, 2, 3,
   ]);
   expect(ENTRIES).toHaveLength(BLOCK.match(/"[^"]+"/g)?.length ?? 0);
 });

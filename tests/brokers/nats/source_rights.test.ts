@@ -136,7 +136,7 @@ async function live({ name, role }: User): Promise<void> {
 test("the list was read", () => {
   expect([0, 1].map((part) => ENTRIES.filter((one) => one.part === part).length)).toEqual([5, 1]);
   expect(ENTRIES).toHaveLength(BLOCKS[1]?.match(/"[^"]+"/g)?.length ?? 0);
-  expect(BLOCKS).toHaveLength(3);
+  expect(BLOCKS).toHaveLength(2);
 });
 
 test.each(whole.map((user) => [user.name, user] as const))(

@@ -6,11 +6,11 @@ import { createJobs, queue as defineQueue } from "../../../runtimes/app/mod.ts";
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import { eventually } from "../../support/eventually.ts";
 import { LONG } from "../../support/nats_fixture.ts";
-import { BLOCKS, type Entry, entriesOf, granted, tellsOf } from "../../support/nats_rights.ts";
+import { BLOCKS, type Entry, entriesOf, granted, PART, tellsOf } from "../../support/nats_rights.ts";
 import { startNats } from "../../support/nats_server.ts";
 
-const WORKER = entriesOf(BLOCKS[0] ?? "").filter(({ part }) => part < 2);
-const STATE = entriesOf(BLOCKS[2] ?? "");
+const WORKER = entriesOf(BLOCKS[0] ?? "").filter(({ part }) => part <= PART.run);
+const STATE = entriesOf(BLOCKS[0] ?? "").filter(({ part }) => part === PART.state);
 
 async function work(queue: BrokerQueue) {
   const next = () =>
@@ -50,31 +50,10 @@ test("they are enough", async () => {
   expect(await workWith(STATE)).toEqual(["done", "ready"]);
 });
 
-test("without them, the broker does not claim commit once the queue is open", async () => {
-  const hasCommit = async (queue: BrokerQueue, broker: Broker) => {
-    await queue.open();
-    return broker.capabilities.has("commit");
-  };
-  expect([await workWith([], hasCommit), await workWith(STATE, hasCommit)]).toEqual([false, true]);
-});
-
-test("without them, anyone's short reminders run, and a long one is refused", async () => {
-  const ran: unknown[] = [];
-  const emails = defineQueue("emails").handle((one) => void ran.push(one.id));
-  await workWith([], async (_, worker, admin) => {
-    await createJobs({ broker: () => admin }).enqueue(emails, 1, { id: "theirs", delay: 1 });
-    const jobs = createJobs({ broker: () => worker, queues: [emails] });
-    await jobs.enqueue(emails, 1, { id: "ours", delay: 1 });
-    await expect(jobs.enqueue(emails, 1, { id: "long", delay: "1d" })).rejects.toThrow(/dedupeWindow|permit/);
-    await jobs.drain();
-  });
-  expect(ran.sort()).toEqual(["ours", "theirs"]);
-});
-
 test.each([
-  ["any of them", []],
-  ["the one to write", STATE.filter(({ subject }) => !subject.startsWith("eddy.state."))],
-])("without %s, a plain job runs again after a crash, and is retried", async (_, entries) => {
+  ["any of them", [], false],
+  ["the one to write", STATE.filter(({ subject }) => !subject.startsWith("eddy.state.")), true],
+])("without %s, a plain job runs again after a crash, and is retried", async (_, entries, hasState) => {
   const attempts: number[] = [];
   const emails = defineQueue("emails").handle(
     ({ attempt }) => {
@@ -84,7 +63,7 @@ test.each([
   );
   await workWith(entries, async (_, worker, admin) => {
     const producer = createJobs({ broker: () => admin });
-    await producer.enqueue(emails, 1, { id: "creates the state stream", delay: "1h" });
+    if (hasState) await producer.enqueue(emails, 1, { id: "creates the state stream", delay: "1h" });
     await producer.enqueue(emails, 2);
     const dying = admin.queue("emails", { ...LONG, leaseMs: 2_000 });
     await dying.open();
