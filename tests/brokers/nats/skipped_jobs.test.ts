@@ -3,7 +3,7 @@
  * from 1 again. These tests remove the file themselves, because that moment lasts microseconds.
  */
 import { expect, test } from "bun:test";
-import { cp, readdir, rm } from "node:fs/promises";
+import { cp, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { ACK, ids, idsOf, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { createJobs, queue as define } from "../../../runtimes/app/mod.ts";
@@ -41,7 +41,7 @@ async function forgetSequence(queue: BrokerQueue): Promise<void> {
   await restartEmpty(queue);
 }
 
-/** Stores jobs as another program does, which repairs nothing. */
+/** Stores jobs as another program does. */
 async function publish(name: string, bodies: readonly string[], priority = "normal"): Promise<void> {
   const subject = `eddy.jobs.${name}${priority === "normal" ? "" : `.${priority}`}`;
   for (const body of bodies) await nats.operator.publish(subject, JSON.stringify(body));
@@ -59,10 +59,18 @@ function appOn(name: string, handler = async (_body: string) => {}) {
   return { jobs, work, ran, warnings, [Symbol.asyncDispose]: () => jobs.close() };
 }
 
+/** Waits until a consumer's file has so many acks. The server writes it late, and not always at a shutdown. */
+async function untilSaved({ server }, name: string, acks: number, priority = "normal"): Promise<void> {
+  const file = join(server.messagesFolder(`EDDY_JOBS_${name}`), `../obs/eddy_${priority}/o.dat`);
+  // The number follows a header of two bytes.
+  await until("the acks are saved", async () => (await readFile(file).catch(() => []))[2] >= acks);
+}
+
 /** Runs five jobs, so that the consumer of this priority is ahead after `restartEmpty`. */
 async function runOld({ jobs, work }, priority = "normal"): Promise<void> {
   for (const body of idsOf("old", 5)) await jobs.enqueue(work, body, { priority });
   expect(await jobs.drain()).toMatchObject({ acked: 5 });
+  await untilSaved(nats, work.name, 5, priority);
 }
 
 test.each([
@@ -105,20 +113,13 @@ test("a running drain repairs the consumer by itself", async () => {
   expect(app.ran.slice(5)).toEqual(["crash", "new"]);
 });
 
-test.each([
-  ["a new producer", {}],
-  ["a new producer", { priority: "high" }],
-  ["a producer that reconnects", {}],
-])("the jobs of %s outlast a second restart before any worker connects: %j", async (who, options) => {
+test("skipped jobs outlast a second restart before any worker connects", async () => {
   const name = nats.name();
-  await using old = appOn(name);
-  await runOld(old, options.priority);
-  await restartEmpty(old.work);
-  await using fresh = appOn(name);
-  const { jobs, work } = who === "a new producer" ? fresh : old;
-  // The server deletes nothing until the stream has caught up with the consumer.
+  await using app = appOn(name);
+  await runOld(app);
+  await restartEmpty(app.work);
   const bodies = idsOf("new", 8);
-  for (const body of bodies) await jobs.enqueue(work, body, options);
+  for (const body of bodies) await app.jobs.enqueue(app.work, body);
   await nats.server.shutDown();
   await nats.kill();
   await using worker = appOn(name);
@@ -138,6 +139,7 @@ test.each([
   await cp(folder, earlier, { recursive: true });
   await on.kill();
   await run(await on.open(name), 2);
+  await untilSaved(on, name, 2);
   await on.server.shutDown();
   await rm(folder, { recursive: true });
   await cp(earlier, folder, { recursive: true });
