@@ -99,7 +99,11 @@ export async function problemsOf(target: ControlTarget, sizes: QueueSizes | null
   const ofJobs = async (kind: "failed" | "retrying"): Promise<Finding[]> => {
     const state = kind === "failed" ? "dead" : "delayed";
     if (sizes?.[state] === 0) return [];
-    const jobs = await target.queue.peek?.(state, MAX_JOBS, { withBodies: false, newestFirst: true });
+    const jobs = await target.queue.peek?.(state, MAX_JOBS, {
+      withBodies: false,
+      newestFirst: true,
+      isSample: true,
+    });
     const hasMore = jobs === undefined || jobs.length < (sizes?.[state] ?? 0);
     const found = (jobs ?? []).flatMap((job) => findingOfJob(kind, job, hasMore) ?? []);
     if (hasMore && found.length === 0) unchecked.add(kind);

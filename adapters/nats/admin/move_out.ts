@@ -54,6 +54,8 @@ export class Moving {
   readonly #records: JobRecords;
   readonly #queue: BrokerQueue;
   #open: Open | undefined;
+  /** How many parked jobs to download for the next batch. Only a few large ones fit into it. */
+  #maxParked = Infinity;
 
   constructor(state: NatsQueueState, records: JobRecords, queue: BrokerQueue) {
     this.#state = state;
@@ -70,7 +72,9 @@ export class Moving {
       await this.#open.end(api);
       this.#open = undefined;
     }
-    if (limit > 0) this.#open ??= (await this.#ready(api, limit)) ?? (await this.#parked(api, limit));
+    if (limit > 0)
+      this.#open ??=
+        (await this.#ready(api, limit)) ?? (await this.#parked(api, Math.min(limit, this.#maxParked)));
     else if (this.#open === undefined && (await isPaused(api, this.#state.names))) await this.#endLeases();
     return this.#open && { id: this.#open.id, jobs: this.#open.jobs };
   }
@@ -156,6 +160,7 @@ export class Moving {
       const { body = "", headers, saved, signals, wait } = whole[count]?.job ?? {};
       bytes += byteLength(body) + JSON.stringify([headers, saved, signals, wait]).length;
     }
+    this.#maxParked = count < whole.length ? count : 2 * this.#maxParked;
     const batch = whole.slice(0, count).filter((one) => one !== undefined);
     const end = async (ending: JetStreamApi): Promise<unknown> => {
       // Without its key, a job gives the next one no turn. The lines then leave whole, in their order.

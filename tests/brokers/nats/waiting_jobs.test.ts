@@ -144,10 +144,7 @@ describe.each(["2.10", "newest"])("nats-server %s", (version) => {
 
   test("a queue of plain jobs gets no state stream", async () => {
     const { work, jobs, cron, untilReady } = await setUp();
-    await jobs.enqueueMany(work, [
-      { body: 1, id: "own" },
-      { body: 2, delay: 1 },
-    ]);
+    await jobs.enqueueMany(work, [{ body: 1 }, { body: 2, delay: 1 }]);
     await untilReady(2);
     expect((await cron()).acked).toBe(2);
     expect((await nats.operator.api(`STREAM.INFO.EDDY_STATE_${work.name}`)).error.code).toBe(404);
