@@ -63,6 +63,7 @@ export class RunOutbox {
       throw new TooLargeError(
         `The job's body has over ${MAX_SIZE} characters. Enqueue a reference to the data`,
       );
+    this.#context.assertFits?.(job, queue.name);
     assertNotOwnId(this.#context, this.#delivery, { queue: queue.name, job });
     const sharesKey = queue.name === own.name && job.key !== undefined && job.key === this.#delivery.key;
     if (kind === "child" && sharesKey && options.settings.rules?.perKey?.ordered)
