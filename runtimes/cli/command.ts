@@ -120,7 +120,7 @@ export const BROKER_HELP = `Brokers (--broker, EDDY_BROKER or UPSTASH_REDIS_REST
                       redis+cluster://A,B or redis+sentinel://A,B?name=PRIMARY
   https://HOST        Redis over HTTP, as Upstash serves it
   nats://HOST         NATS JetStream; tls:// for TLS
-  wss://HOST          NATS JetStream over WebSocket; for a cluster wss://A,wss://B?replicas=3
+  wss://HOST          NATS JetStream over WebSocket; for a cluster wss://A,wss://B
                       ?prefix=NAME keeps apps apart
                       ?maxBytes=N sets the size of new streams
                       ?index=true lets you cancel any new job
