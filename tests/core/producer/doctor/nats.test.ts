@@ -96,6 +96,7 @@ test("a user's stream that is nearly full, and expires jobs", async () => {
     await examine(nats.connect()),
     /^warning capacity: .*EDDY_JOBS_emails.*--max-bytes/,
     // The account has no room for the scratch queue's third stream.
+    /^failed repeats: .*max_streams.*EDDY_STATE_eddy-doctor/,
     /^warning keys: .*refused.*max_streams/,
     /^warning order: .*refused.*max_streams/,
     /^warning unique: .*refused.*max_streams/,
