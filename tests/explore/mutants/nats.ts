@@ -97,8 +97,8 @@ export const NATS: readonly Mutant[] = [
     name: "nats-uncommitted",
     loses: "a message that its stream has not committed is published again",
     file: "adapters/nats/streams/publish.ts",
-    search: `return seq === 0 && duplicate ? "unknown"`,
-    replace: `return seq < 0 ? "unknown"`,
+    search: `DUPLICATE_IN_PROCESS) return "unknown";`,
+    replace: "DUPLICATE_IN_PROCESS) return { sequence: 0, duplicate: true };",
     tests: ["tests/brokers/nats/uncommitted.test.ts"],
   },
   {
