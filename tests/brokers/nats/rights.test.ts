@@ -159,7 +159,7 @@ async function live({ name, role, queue }: User): Promise<void> {
 
 test("the lists were read", () => {
   expect(Object.values(PART).map((part) => ENTRIES.filter((one) => one.part === part).length)).toEqual([
-    8, 10, 9, 8, 2, 3,
+    8, 10, 9, 7, 2, 3,
   ]);
   expect(ENTRIES).toHaveLength(BLOCK.match(/"[^"]+"/g)?.length ?? 0);
 });
