@@ -21,13 +21,11 @@ import { type Envelope, readEnvelope } from "../messages/envelope.ts";
 import { hasOwnId, type Identity, identifyDelivered, identifyStored, uidOf } from "../messages/identity.ts";
 import { type PulledJob, storedMs } from "../messages/pulled_job.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import { IDS_METADATA, NEW_QUEUE_METADATA } from "../streams/config.ts";
 import { walk } from "../streams/walk.ts";
 import type { Holding } from "./holding.ts";
 import { adopted, type JobRecord, jobRecordKey } from "./record.ts";
 
-const IDS_METADATA = "eddy.ids";
-/** The metadata of a new jobs' stream. An older stream has the progress of its pass there, or nothing. */
-export const NEW_QUEUE_METADATA: Readonly<Record<string, string>> = { [IDS_METADATA]: "kept" };
 const PROGRESS_KEY = "adoption";
 const SAVE_EVERY_MS = 500;
 /** After the pass, workers read new messages for this long, because a deploy leaves old programs running. */
