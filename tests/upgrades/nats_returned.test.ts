@@ -77,7 +77,7 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
       // A reminder creates the state stream.
       await insist(() => app.enqueue(mails, null, { id: "reminder", delay: "1h" }));
       await insist(() => app.cancel(mails, "reminder"));
-      await insist(() => app.enqueue(mails, null, { id: "mail" }));
+      await insist(() => app.enqueue(mails, null));
       for (const mishap of mishaps) await MISHAPS[mishap](name);
       await insist(() => app.start());
       const { failed } = await untilEmpty(app, name);
