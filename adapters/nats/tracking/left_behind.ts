@@ -8,7 +8,7 @@
  */
 import { allEnded } from "../../kit/core.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
-import { type Identity, isSameLocation, type Location } from "../messages/identity.ts";
+import { type Identity, isSameLocation } from "../messages/identity.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import type { StateEntry } from "../state/store.ts";
 import { hasEnded, isPending, JOB, type JobRecord, trailOf, withMessage } from "./record.ts";
@@ -20,12 +20,6 @@ export function isLeftBehind(record: JobRecord, identity: Identity): boolean {
   const { location } = identity;
   if (location.state === "ready" || withMessage(record, identity) !== undefined) return false;
   return hasEnded(record) || !isSameLocation(record.message, location);
-}
-
-/** Returns the parked messages that no worker will meet by itself, because they are not due. */
-export function notDue(queue: NatsQueueState, locations: readonly Location[] = []): Location[] {
-  const now = queue.clock.latest(queue.now());
-  return locations.filter(({ state, dueAt = Infinity }) => state !== "ready" && dueAt > now);
 }
 
 /**
@@ -46,10 +40,9 @@ export async function cleanAfterRestart(
     .update<SweepCursor>(api, cursor.key, (at) => at && { ...at, storeId }, cursor)
     .catch(() => cursor);
   for await (const page of queue.store.pages<JobRecord>(api, `${JOB}.>`, cursor.value.visitedTo)) {
-    const removing = page.flatMap(({ value }) => {
-      const left = hasEnded(value) && !isPending(value) ? trailOf(value) : value.former;
-      return notDue(queue, left).map((location) => records.discard(api, value, location));
-    });
+    const removing = page.map(({ value }) =>
+      records.discardParked(api, value, hasEnded(value) && !isPending(value) ? trailOf(value) : value.former),
+    );
     await allEnded(removing);
     if (page.some(({ storedAt }) => storedAt > now)) break;
   }
