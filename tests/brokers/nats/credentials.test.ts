@@ -3,27 +3,11 @@ import { afterAll, afterEach, expect, test } from "bun:test";
 import { nkeys } from "nats.ws";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { jwt, UNLIMITED } from "../../support/nats_jwt.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
 
-const base64 = (data) => Buffer.from(data).toString("base64url");
-
-function jwt(issuer, subject, nats, exp?: number): string {
-  const claims = {
-    iss: issuer.getPublicKey(),
-    sub: subject.getPublicKey(),
-    iat: 1,
-    exp,
-    nats: { ...nats, version: 2 },
-  };
-  const signed = [{ typ: "JWT", alg: "ed25519-nkey" }, claims]
-    .map((part) => base64(JSON.stringify(part)))
-    .join(".");
-  return `${signed}.${base64(issuer.sign(Buffer.from(signed)))}`;
-}
-
 const [operator, system, account] = [nkeys.createOperator(), nkeys.createAccount(), nkeys.createAccount()];
-const UNLIMITED = { subs: -1, data: -1, payload: -1 };
 const seedOf = (user) => Buffer.from(user.getSeed()).toString();
 
 function credentialsOf(user = nkeys.createUser(), exp?: number): string {
@@ -95,6 +79,7 @@ const PASTED = {
   "escaped line breaks": (text) => text.replaceAll("\n", "\\n"),
   "spaces for line breaks": (text) => text.replaceAll("\n", " "),
   "no line breaks": (text) => text.replaceAll("\n", ""),
+  "no markers": (text) => text.replace(/^---.+/gm, ""),
   "a BOM and CRLF": (text) => `\ufeff${text.replaceAll("\n", "\r\n")}`,
   "quotes and escaped CRLF": (text) => JSON.stringify(text.replaceAll("\n", "\r\n")),
 };
