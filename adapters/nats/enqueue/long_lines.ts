@@ -20,7 +20,7 @@ const MAX_ROUNDS = 16;
 const KEPT_TIMEOUTS = 10;
 
 export class LongLines {
-  /** The results of finished parts, by the names of their jobs. */
+  /** The results of finished parts, by the `keyOf` their jobs. */
   readonly #done = new Map<string, { readonly result: Enqueued; keptUntil: number }>();
 
   /**
@@ -34,7 +34,7 @@ export class LongLines {
     awaited: AwaitedJobs,
     add: (part: readonly T[]) => Promise<readonly Enqueued[]>,
   ): Promise<Enqueued[]> | undefined {
-    const left = jobs.filter(({ name }) => !this.#done.has(name));
+    const left = jobs.filter((one) => !this.#done.has(keyOf(one)));
     const fitting = Math.floor((api.timeoutMs * PART_SHARE) / api.session.roundTripMs);
     const size = Math.max(1, Math.min(fitting, MAX_ROUNDS));
     const rounds = roundsOf(left, awaited);
@@ -54,7 +54,7 @@ export class LongLines {
     const startedAt = session.now();
     const keptUntil = startedAt + KEPT_TIMEOUTS * timeoutMs;
     this.#keep(jobs, keptUntil, startedAt);
-    const isDone = ({ name }: T): boolean => this.#done.has(name);
+    const isDone = (one: T): boolean => this.#done.has(keyOf(one));
     for (const [index, part] of parts.entries()) {
       if (index > 0 && session.now() - startedAt > timeoutMs * PART_SHARE) {
         const stored = jobs.filter(isDone);
@@ -67,18 +67,23 @@ export class LongLines {
           isDone(one) || (error instanceof PartlyStoredError && error.stored.has(one.name));
         throw new PartlyStoredError(asError(error).message, jobs.filter(isStored));
       });
-      for (const [at, { name }] of part.entries())
-        this.#done.set(name, { result: results[at] as Enqueued, keptUntil });
+      for (const [at, one] of part.entries())
+        this.#done.set(keyOf(one), { result: results[at] as Enqueued, keptUntil });
     }
-    return jobs.map(({ name }) => this.#done.get(name)?.result as Enqueued);
+    return jobs.map((one) => this.#done.get(keyOf(one))?.result as Enqueued);
   }
 
   /** Keeps the results of these jobs for longer, and forgets the others whose time is over. */
   #keep(jobs: readonly OutgoingJob[], keptUntil: number, now: number): void {
-    const names = new Set(jobs.map(({ name }) => name));
-    for (const [name, done] of this.#done) {
-      if (names.has(name)) done.keptUntil = keptUntil;
-      else if (done.keptUntil < now) this.#done.delete(name);
+    const keys = new Set(jobs.map(keyOf));
+    for (const [key, done] of this.#done) {
+      if (keys.has(key)) done.keptUntil = keptUntil;
+      else if (done.keptUntil < now) this.#done.delete(key);
     }
   }
+}
+
+/** A follow-up whose id another key holds is sent again with the same name, but another id. */
+function keyOf({ name, job }: OutgoingJob): string {
+  return `${name} ${job.id}`;
 }

@@ -86,6 +86,18 @@ describe("after a cluster has dropped it", () => {
     expect(calls).toBe(1);
   }, 180_000);
 
+  test("among follow-up jobs of which one has the id of another key", async () => {
+    const { work, worker, runAll } = await ordered("held");
+    await worker.enqueue(work, "b", { id: "taken", key: "b" });
+    const jobs = upTo(20).map((body) => ({ body, key: "a", ...(body === 19 && { id: "taken" }) }));
+    const first = queue("holding").handle((job) => job.enqueueMany(work, jobs));
+    const sender = appOn(await lossyBroker(0), first);
+    await sender.enqueue(first, 1);
+    await insist(() => sender.drain());
+    expect(await runAll(20)).toEqual(["b", ...upTo(19)]);
+    expect(await worker.counts(work)).toMatchObject({ failed: 1 });
+  }, 120_000);
+
   test("but the calls of other keys do not wait for each other", async () => {
     const { work, worker } = await ordered("many");
     const distant = appOn(nats.connect({ url: await farAway(urls[0], stack, 100) }));
