@@ -8,6 +8,7 @@
  * @module
  */
 import type { StreamConfig } from "nats.ws";
+import { ignoreRejection } from "../../kit/core.ts";
 import { type JetStreamApi, JetStreamError } from "../connection/jetstream_api.ts";
 import { readAccount } from "../streams/account.ts";
 import { FULL_STORAGE, type StorageLimit, StreamFullError } from "./refusal.ts";
@@ -16,6 +17,8 @@ const RESERVED_SHARE = 1 / 8;
 const MAX_RESERVED_BYTES = 2 ** 28;
 /** The share of the reserve that one batch of a worker may take. Other workers and queues need it too. */
 const PART_SHARE = 1 / 8;
+/** The first guesses of a server's limit: 512 MB and 8 GB. */
+const ROOMY_LIMITS = [2 ** 29, 2 ** 33];
 /** With this much room, the exact limit does not matter. */
 const AMPLE_BYTES = 2 ** 27;
 /** The server's limit is searched between these powers of two: 64 kB and 256 TB. */
@@ -38,32 +41,45 @@ export interface ProducerRoom {
 }
 
 export class Reserve {
-  /** The server's limit, from the last search that went to its end. */
+  /** The server's limit, from the last search. */
   #found = { limit: 0, until: -Infinity };
 
-  /** Returns the room outside the reserve, for a stream without a size. */
+  /** Returns the room outside the reserve, for a stream without a size. A roomy server takes one round trip. */
   async roomFor(api: JetStreamApi, config: StreamConfig): Promise<ProducerRoom> {
     const { session } = api;
+    const isFound = session.now() < this.#found.until;
+    // A cluster says neither what a node may store, nor what it has stored.
+    const guesses = session.isClustered || isFound ? [] : ROOMY_LIMITS;
+    const guessing = countReservable(api, config, guesses);
+    ignoreRejection(guessing);
     const { storage, num_replicas: replicas } = config;
     const { bytes: used, reservedBytes, maxBytes } = await readAccount(api, { storage, replicas });
     if (maxBytes < Infinity) return roomBelow(api, "account", maxBytes, used);
-    // A cluster says neither what a node may store, nor what it has stored.
     if (session.isClustered) return { bytes: Infinity };
-    if (session.now() < this.#found.until) return roomBelow(api, "server", this.#found.limit, used);
-    let [exponent, range] = [LEAST_EXPONENT, MOST_EXPONENT - LEAST_EXPONENT];
-    for (let round = 0; round < ROUNDS; round += 1) {
-      range /= PARTS;
-      const sizes = Array.from({ length: PARTS - 1 }, (_, at) => 2 ** (exponent + (at + 1) * range));
-      const answers = await Promise.all(sizes.map((size) => couldReserve(api, config, size - reservedBytes)));
-      exponent += range * answers.filter(Boolean).length;
-      const { bytes } = roomBelow(api, "server", 2 ** exponent, used);
-      if (bytes >= AMPLE_BYTES) return { bytes };
-    }
-    // If other accounts have reserved all the storage, its size is unknown.
-    if (exponent === LEAST_EXPONENT) return { bytes: Infinity };
-    this.#found = { limit: 2 ** exponent, until: session.now() + FOUND_MS };
+    const { bytes } = roomBelow(api, "server", guesses[(await guessing) - 1] ?? 0, used);
+    if (bytes >= AMPLE_BYTES) return { bytes };
+    if (!isFound)
+      this.#found = { limit: await findLimit(api, config, reservedBytes), until: session.now() + FOUND_MS };
     return roomBelow(api, "server", this.#found.limit, used);
   }
+}
+
+/** Returns a little less than the server's limit. `Infinity` if other accounts have reserved all of it. */
+async function findLimit(api: JetStreamApi, config: StreamConfig, reservedBytes: number): Promise<number> {
+  // nats-server 2.10 adds -1 for each stream without a size, and the sum can wrap around.
+  const reserved = Number.isSafeInteger(reservedBytes) ? reservedBytes : 0;
+  let [exponent, range] = [LEAST_EXPONENT, MOST_EXPONENT - LEAST_EXPONENT];
+  for (let round = 0; round < ROUNDS; round += 1) {
+    range /= PARTS;
+    const sizes = Array.from({ length: PARTS - 1 }, (_, at) => 2 ** (exponent + (at + 1) * range) - reserved);
+    exponent += range * (await countReservable(api, config, sizes));
+  }
+  return exponent === LEAST_EXPONENT ? Infinity : 2 ** exponent;
+}
+
+async function countReservable(api: JetStreamApi, config: StreamConfig, sizes: number[]): Promise<number> {
+  const answers = await Promise.all(sizes.map((size) => couldReserve(api, config, size)));
+  return answers.filter(Boolean).length;
 }
 
 /**

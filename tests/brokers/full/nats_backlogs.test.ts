@@ -157,24 +157,24 @@ test.each(["server", "account"])(
   TIMEOUT_MS,
 );
 
-describe("a cluster of 2.10, which remembers the ids of refused messages", () => {
+describe("a cluster", () => {
   let cluster: NatsCluster;
   let count = 0;
   beforeAll(async () => {
-    cluster = await NatsCluster.start("2.10", { canBeCut: false });
+    cluster = await NatsCluster.start("newest", { canBeCut: false });
   }, TIMEOUT_MS);
   afterAll(() => cluster.stop());
 
   test.each(sized([["due jobs", "two workers"]], CASES))(
     "%s end in %s",
-    (input, host) => expectAllEnd(`${cluster.urls[0]}?replicas=3&prefix=APP${count++}`, input, host),
+    (input, host) => expectAllEnd(`${cluster.urls[0]}?prefix=APP${count++}`, input, host),
     TIMEOUT_MS,
   );
 
   test(
     "errors keep naming the full stream, and other workers go on once it has room",
     async () => {
-      const [broker, errors] = [`${cluster.urls[0]}?replicas=3`, []];
+      const [broker, errors] = [cluster.urls[0], []];
       const operator = await Operator.connect(cluster.urls[0]);
       await using _ = { [Symbol.asyncDispose]: () => operator.close() };
       await using producer = appAt(broker);

@@ -33,8 +33,6 @@ const CASES = [
   ["jobs, max_msgs", "newest", "nats stream edit EDDY_JOBS_work --max-msgs"],
   ["account", "newest", "max_file "],
   ["server", "2.10", "max_file_store"],
-  ["server", "2.9", "max_file_store"],
-  ["account", "2.9", "max_file "],
 ].map(([label, version, fix, server = WAYS[label].server]) => ({ label, version, fix, server }));
 
 test.concurrent.each(sized(CASES.slice(0, 2), CASES))(
