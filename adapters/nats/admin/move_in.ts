@@ -9,7 +9,7 @@ import { allEnded, byteLength, hashOf, isOtherKey, withoutTakenId } from "../../
 import { levelOf } from "../../kit/levels.ts";
 import { publishMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
-import { type MoveDestination, withFailures } from "../delivery/destination.ts";
+import { withFailures } from "../delivery/destination.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";
 import type { Refusal } from "../ids/holders.ts";
 import { windowToKeep, withKeptWindow } from "../ids/kept_ids.ts";
@@ -19,7 +19,14 @@ import { fitDeadLetter } from "../messages/size_limits.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { levelTail, lineTail } from "../streams/names.ts";
 import { isPlainText } from "../tracking/holding.ts";
-import { hasTies, type JobRecord, jobRecordKey, startedWith, untracked } from "../tracking/record.ts";
+import {
+  hasTies,
+  type JobRecord,
+  jobRecordKey,
+  type MoveDestination,
+  startedWith,
+  untracked,
+} from "../tracking/record.ts";
 import type { JobEntry } from "../tracking/record_store.ts";
 import type { Tracking } from "../tracking/tracking.ts";
 

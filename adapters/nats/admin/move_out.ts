@@ -13,10 +13,9 @@ import { MAX_MOVED_BYTES } from "../../kit/offers.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import { MOVE_LEASE } from "../delivery/claim.ts";
 import { freeIds } from "../ids/freed_ids.ts";
-import { hasKeptId } from "../ids/kept_ids.ts";
 import { readPaced } from "../keys/line.ts";
 import { readLine } from "../keys/read_line.ts";
-import { type Identity, identifyDelivered, identifyStored } from "../messages/identity.ts";
+import { hasKeptId, type Identity, identifyDelivered, identifyStored } from "../messages/identity.ts";
 import { isPaused, type NatsQueueState } from "../queue_state.ts";
 import { listContents } from "../streams/contents.ts";
 import {

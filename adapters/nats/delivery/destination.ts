@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { Verdict } from "../../../src/broker.ts";
 import { BrokerError, byteLength } from "../../kit/core.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
@@ -20,16 +21,11 @@ import { placeInLevel } from "../messages/pulled_job.ts";
 import { fitDeadLetter, MAX_HEADER_BYTES } from "../messages/size_limits.ts";
 import type { NatsQueueState } from "../queue_state.ts";
 import { levelTail, lineTail, returnedTail } from "../streams/names.ts";
+import type { MoveDestination } from "../tracking/record.ts";
 import type { HeldDelivery } from "./leases.ts";
 
 /** Space for the headers that a later copy may add, in bytes. */
 const LATER_ROOM = 256;
-
-export interface MoveDestination {
-  readonly stream: string;
-  readonly subject: string;
-  readonly headers: HeaderList;
-}
 
 /**
  * @param failures a saved text to send along, if there is room for it.

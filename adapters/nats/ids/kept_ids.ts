@@ -7,11 +7,11 @@
  *
  * @module
  */
+
 import { SEED_HEADER } from "../../kit/core.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";
+import { BEFORE_WINDOW } from "../messages/identity.ts";
 import { MAX_WINDOW_MS } from "../streams/dedupe_window.ts";
-
-const BEFORE_WINDOW = "--";
 
 /**
  * Returns the window of a new job that keeps its id, or else undefined. Eddy's own ids are not kept: a
@@ -23,10 +23,6 @@ export function windowToKeep({ job, dedupeWindowMs }: OutgoingJob): number | und
 
 export function withKeptWindow(uid: string, windowMs: number | undefined): string {
   return windowMs === undefined ? uid : uid + BEFORE_WINDOW + Math.min(Math.ceil(windowMs), MAX_WINDOW_MS);
-}
-
-export function hasKeptId(uid: string): boolean {
-  return uid.includes(BEFORE_WINDOW);
 }
 
 /** Returns how long a job's id stays taken after its end. Its verdict may ask for more than the window. */

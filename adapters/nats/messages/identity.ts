@@ -11,6 +11,9 @@ import { keyOfLine, type QueueNames } from "../streams/names.ts";
 import { type Envelope, readEnvelope } from "./envelope.ts";
 import { type PulledJob, storedMs } from "./pulled_job.ts";
 
+/** Separates a uid from the window of a kept id. */
+export const BEFORE_WINDOW = "--";
+
 /** Where a message is stored. */
 export interface Location {
   readonly stream: string;
@@ -47,6 +50,11 @@ export function isUidOf(uid: string, name: string): boolean {
 /** False if the job's id was generated, so that no later job has it. */
 export function hasOwnId(uid: string): boolean {
   return !uid.startsWith("g");
+}
+
+/** True if the uid ends with a window. See `ids/kept_ids.ts`. */
+export function hasKeptId(uid: string): boolean {
+  return uid.includes(BEFORE_WINDOW);
 }
 
 /** A job's first message needs no header for it. */

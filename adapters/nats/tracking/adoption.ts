@@ -15,15 +15,23 @@ import type { Settlement } from "../../../src/broker.ts";
 import { allEnded, BrokerError, BrokerRefusedError, SEED_HEADER } from "../../kit/core.ts";
 import { getMessage, removeMessage } from "../connection/batched_requests.ts";
 import { type JetStreamApi, JetStreamError, type StoredMessage } from "../connection/jetstream_api.ts";
+import type { ServerClock } from "../connection/server_clock.ts";
+import type { HeldDelivery, NatsLeases } from "../delivery/leases.ts";
 import { isOccurrenceId } from "../ids/generated_ids.ts";
-import { hasKeptId } from "../ids/kept_ids.ts";
 import { type Envelope, readEnvelope } from "../messages/envelope.ts";
-import { hasOwnId, type Identity, identifyDelivered, identifyStored, uidOf } from "../messages/identity.ts";
+import {
+  hasKeptId,
+  hasOwnId,
+  type Identity,
+  identifyDelivered,
+  identifyStored,
+  uidOf,
+} from "../messages/identity.ts";
 import { type PulledJob, storedMs } from "../messages/pulled_job.ts";
-import type { NatsQueueState } from "../queue_state.ts";
+import type { StateStore } from "../state/store.ts";
 import { IDS_METADATA, NEW_QUEUE_METADATA } from "../streams/config.ts";
+import type { QueueNames } from "../streams/names.ts";
 import { walk } from "../streams/walk.ts";
-import type { Holding } from "./holding.ts";
 import { adopted, type JobRecord, jobRecordKey } from "./record.ts";
 
 const PROGRESS_KEY = "adoption";
@@ -44,8 +52,22 @@ const START: Progress = { jobs: 1, dead: 1, doneAt: 0 };
 /** How a slice of the pass has ended. `blocked` means that the queue cannot get a state stream. */
 type SliceEnd = "atEnd" | "outOfTime" | "blocked";
 
+/** The parts of `NatsQueueState` that the pass needs. */
+interface AdoptingQueue {
+  readonly name: string;
+  readonly names: QueueNames;
+  readonly store: StateStore;
+  readonly leases: NatsLeases;
+  readonly clock: ServerClock;
+  readonly dedupeWindowMs: number;
+  now(): number;
+  api(verb: string, timeoutMs: number): Promise<JetStreamApi>;
+  describe(api: JetStreamApi): Promise<StreamInfo>;
+  serverNow(api: JetStreamApi): Promise<number>;
+}
+
 export class Adoption {
-  readonly #queue: NatsQueueState;
+  readonly #queue: AdoptingQueue;
   /** Undefined unless an earlier release has created the queue. */
   #progress: Progress | undefined;
   /** True if the stream's metadata says that the pass is done. */
@@ -53,7 +75,7 @@ export class Adoption {
   #mayUpdateStream = true;
   #slice: Promise<SliceEnd> | undefined;
 
-  constructor(queue: NatsQueueState) {
+  constructor(queue: AdoptingQueue) {
     this.#queue = queue;
   }
 
@@ -141,7 +163,7 @@ export class Adoption {
   /** Makes the verdicts that end old jobs keep their ids for the queue's window. A new job's uid says that. */
   withWindows(
     settlements: readonly Settlement[],
-    holding: Holding,
+    holding: { recordOf(held: HeldDelivery): JobRecord | undefined },
     workerWindowMs: number,
   ): readonly Settlement[] {
     const { leases, dedupeWindowMs } = this.#queue;
