@@ -8,7 +8,7 @@ import { NatsCluster } from "../../support/nats_cluster.ts";
 import { Operator } from "../../support/nats_tap.ts";
 import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
-import { insist, untilEmpty } from "../nats/keys/apps.ts";
+import { untilEmpty } from "../nats/keys/apps.ts";
 import { backlog, fill, INPUTS } from "./nats_inputs.ts";
 import { editStream, startOwnNats, WAYS } from "./nats_ways.ts";
 
@@ -94,7 +94,7 @@ test(
 );
 
 test(
-  "a retry without any room runs as the next attempt",
+  "a plain job's retry without any room runs as the next attempt",
   async () => {
     await using nats = await startOwnNats();
     const attempts = [];
@@ -105,7 +105,8 @@ test(
       { lease: "4s", backoff: { base: 100, max: 100 } },
     );
     await using worker = appAt(nats.server.url, { queues: [work] });
-    await insist(() => worker.app.enqueue(work, null, { id: "only" }));
+    await using producer = appAt(nats.server.url);
+    await producer.app.enqueue(queue("work"), null);
     await editStream(nats.operator, "EDDY_JOBS_work", () => ({ max_msgs: 1 }));
     await worker.app.start();
     await untilEmpty(worker.app, "work");
