@@ -50,19 +50,17 @@
  *   counts as finished, while the other worker runs it too.
  * - *Delivery counts.* The server also counts deliveries that never reached a worker. If the message comes
  *   again at once, Eddy does not count that delivery. Otherwise it comes after its `ack_wait`, as a suspect
- *   with one attempt used, though it never ran. Released and retried jobs are counted exactly.
+ *   with one attempt used, though it never ran. That is never its last attempt, which begins with a record.
+ *   Released and retried jobs are counted exactly.
  * - *Moving a job.* A crash between the copy and the ack leaves both, so the job runs once more. Sending a
  *   verdict again adds no second copy within `dedupeWindow`.
  * - *Killed servers.* A server that is killed forgets the acks and counts of its last few hundred
  *   milliseconds. Those jobs run again. After a normal shutdown, it forgets only acks that it confirmed
  *   during the shutdown. A few acked messages may stay forever: they count as held, and nobody gets them.
  *   nats-server 2.10 can also forget a stream's last sequence. See `streams/skipped_jobs.ts`.
- * - *Ids.* The server forgets an id `dedupeWindow` after the enqueue, even if the job still waits or runs.
- *   Only a tracked job keeps its id, through its record, so a delayed job with an id of your own is tracked.
- *   All programs share one window: see `dedupe_window.ts`. For a window of 0, see `reused_ids.ts`.
- * - *Restarted servers.* They know only the ids of messages that still exist. So a job with the id of a
- *   finished one can be enqueued again. The server has the ids of all jobs of the last `dedupeWindow` in
- *   memory.
+ * - *Ids.* The server forgets an id `dedupeWindow` after the enqueue, and that of a finished job in a restart.
+ *   So a job with an id has a record, which keeps the id: see `ids/kept_ids.ts`. The server's own memory decides
+ *   between enqueues that overlap: see `streams/dedupe_window.ts`, and `ids/reused_ids.ts` for a window of 0.
  * - *Batches.* An enqueue may be stored in part. See the capability `atomic`.
  * - *Searches.* The server cannot search, so Eddy reads every message of the state.
  * - *Sources.* Workers need no right to read the source's stream, so `oldestAt` does not count its jobs.

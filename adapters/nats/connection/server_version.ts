@@ -3,8 +3,8 @@
  *
  * @module
  */
+import type { ServerInfo } from "nats.ws";
 import { BrokerRefusedError } from "../../kit/core.ts";
-import type { NatsSession } from "./session.ts";
 
 /** Debian 13 has this version. Eddy repairs its one known fault: see `streams/skipped_jobs.ts`. */
 const OLDEST_SERVER: string = "2.10.27";
@@ -14,16 +14,16 @@ const OLDEST_OF_2_11: string = "2.11.2";
 const OLDEST_CLUSTER: string = "2.12";
 
 /** Returns the error for a server that must not be used. */
-export function versionRefusal({
-  origin,
-  serverVersion,
-  isClustered,
-}: Pick<NatsSession, "origin" | "serverVersion" | "isClustered">): BrokerRefusedError | undefined {
-  const isBefore = (version: string): boolean =>
-    serverVersion.localeCompare(version, "en", { numeric: true }) < 0;
+export function versionRefusal(
+  origin: string,
+  { version = "0", cluster, server_name }: Partial<ServerInfo> = {},
+): BrokerRefusedError | undefined {
+  // A lone leaf node reports its own name as that of its cluster.
+  const isClustered = cluster !== undefined && cluster !== server_name;
+  const isBefore = (other: string): boolean => version.localeCompare(other, "en", { numeric: true }) < 0;
   const oldest = isClustered ? OLDEST_CLUSTER : isBefore("2.11") ? OLDEST_SERVER : OLDEST_OF_2_11;
   if (!isBefore(oldest)) return undefined;
-  const found = `${origin} runs nats-server ${serverVersion.slice(0, 20)}`;
+  const found = `${origin} runs nats-server ${version.slice(0, 20)}`;
   const fault = isClustered ? "can lose jobs in a cluster. Update all nodes" : "can lose jobs. Update it";
   return new BrokerRefusedError(
     "nats",

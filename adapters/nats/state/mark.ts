@@ -7,8 +7,8 @@
  * @module
  */
 import type { StreamInfo } from "nats.ws";
-import { BrokerRefusedError } from "../../kit/core.ts";
-import { type JetStreamApi, JetStreamError, STREAM_NOT_FOUND, unless } from "../connection/jetstream_api.ts";
+import { type JetStreamApi, STREAM_NOT_FOUND, unless } from "../connection/jetstream_api.ts";
+import { addMetadata } from "../streams/metadata.ts";
 
 const MARK = "eddy.has_state";
 
@@ -40,17 +40,9 @@ export class StateMark {
   /** Does nothing for a user who may not change the stream, whose jobs must run all the same. */
   async set(api: JetStreamApi): Promise<void> {
     if (this.#wasSeen || this.#wasRefused) return;
-    try {
-      // An update replaces the whole configuration, so an older copy could undo another client's change.
-      const { config } = await this.share(api, api.streamInfo(this.#stream));
-      if (this.#wasSeen) return;
-      const metadata = { ...config.metadata, [MARK]: "true" };
-      await api.ask(`STREAM.UPDATE.${this.#stream}`, { ...config, metadata });
-      this.#wasSeen = true;
-    } catch (error) {
-      if (!(error instanceof BrokerRefusedError || error instanceof JetStreamError)) throw error;
-      this.#wasRefused = true;
-    }
+    const { config } = await this.share(api, api.streamInfo(this.#stream));
+    this.#wasSeen ||= await addMetadata(api, config, MARK, "true");
+    this.#wasRefused = !this.#wasSeen;
   }
 }
 

@@ -12,9 +12,9 @@
  */
 import type { StreamInfo } from "nats.ws";
 import type { Settlement } from "../../../src/broker.ts";
-import { allEnded, BrokerError, BrokerRefusedError, SEED_HEADER } from "../../kit/core.ts";
+import { allEnded, BrokerError, SEED_HEADER } from "../../kit/core.ts";
 import { getMessage, removeMessage } from "../connection/batched_requests.ts";
-import { type JetStreamApi, JetStreamError, type StoredMessage } from "../connection/jetstream_api.ts";
+import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
 import type { ServerClock } from "../connection/server_clock.ts";
 import type { HeldDelivery, NatsLeases } from "../delivery/leases.ts";
 import { isOccurrenceId } from "../ids/generated_ids.ts";
@@ -30,6 +30,7 @@ import {
 import { type PulledJob, storedMs } from "../messages/pulled_job.ts";
 import type { StateStore } from "../state/store.ts";
 import { IDS_METADATA, NEW_QUEUE_METADATA } from "../streams/config.ts";
+import { addMetadata } from "../streams/metadata.ts";
 import type { QueueNames } from "../streams/names.ts";
 import { walk } from "../streams/walk.ts";
 import { adopted, type JobRecord, jobRecordKey } from "./record.ts";
@@ -292,13 +293,8 @@ export class Adoption {
     const { config } = await this.#queue.describe(api);
     if (this.#progress === undefined) return;
     const { jobs, dead, doneAt } = this.#progress;
-    const metadata = { ...config.metadata, [IDS_METADATA]: `jobs ${jobs}, dead ${dead}, done at ${doneAt}` };
-    try {
-      await api.ask(`STREAM.UPDATE.${config.name}`, { ...config, metadata });
-      this.#isMarked = doneAt > 0;
-    } catch (error) {
-      if (!(error instanceof BrokerRefusedError || error instanceof JetStreamError)) throw error;
-      this.#mayUpdateStream = false;
-    }
+    const text = `jobs ${jobs}, dead ${dead}, done at ${doneAt}`;
+    this.#mayUpdateStream = await addMetadata(api, config, IDS_METADATA, text);
+    this.#isMarked = this.#mayUpdateStream && doneAt > 0;
   }
 }

@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { versionRefusal } from "../../../adapters/nats/connection/server_version.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { freePort } from "../../support/kept_server.ts";
 import { NatsCluster } from "../../support/nats_cluster.ts";
 import { startNats } from "../../support/nats_server.ts";
 
@@ -23,8 +24,8 @@ test.each([
   ["2.11.10", true, "2.12"],
   ["2.12.0", true, undefined],
   ["2.16.0-dev", true, undefined],
-])("nats-server %s, in a cluster: %s, must be updated to %s", (serverVersion, isClustered, oldest) => {
-  const refusal = versionRefusal({ origin: "ws://nats", serverVersion, isClustered });
+])("nats-server %s, in a cluster: %s, must be updated to %s", (version, isClustered, oldest) => {
+  const refusal = versionRefusal("ws://nats", { version, ...(isClustered && { cluster: "east" }) });
   expect(refusal?.message.match(/ to ([\d.]+) or later$/)?.[1]).toBe(oldest);
 });
 
@@ -46,6 +47,18 @@ test("a cluster of the version that a single server may have is refused", async 
   await expect(jobs.enqueue(mails, "hello")).rejects.toThrow(
     /which can lose jobs in a cluster\. Update all nodes to 2\.12 or later/,
   );
+});
+
+test("a leaf node with a name counts as a single server", async () => {
+  await using stack = new AsyncDisposableStack();
+  const port = await freePort();
+  const hub = `leafnodes { host: "127.0.0.1", port: ${port} }`;
+  stack.adopt(await startNats({ name: "hub", jetStream: false, config: hub }), (one) => one.stop());
+  const config = `leafnodes { remotes: [{ url: "nats://127.0.0.1:${port}" }] }`;
+  const leaf = stack.adopt(await startNats({ name: "leaf", config }), (one) => one.stop());
+  const jobs = stack.adopt(createJobs({ queues: [mails], broker: leaf.url }), (one) => one.close());
+  await jobs.enqueue(mails, "hello", { id: "a" });
+  expect(await jobs.find(mails, "a")).toMatchObject({ state: "ready" });
 });
 
 test.each(["ws", "nats"])("?domain= is refused over %s", async (scheme) => {
