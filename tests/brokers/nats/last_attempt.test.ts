@@ -42,14 +42,15 @@ async function setUp(nats, queues, options = {}) {
 describe("a broken delivery", () => {
   const nats = natsForFile();
 
-  test.each([1, 2])("does not end a job before it has run: maxAttempts %d", async (maxAttempts) => {
+  test.each([1, 2, 3])("does not end a job before it has run: maxAttempts %d", async (maxAttempts) => {
     const attempts = [];
     const mails = queue(nats.name()).handle((job) => void attempts.push(job.attempt), { maxAttempts, lease });
     await using app = await setUp(nats, [mails]);
     await app.direct.enqueue(mails, BODY);
     await app.breakDeliveries(maxAttempts);
     expect(await app.ended(mails)).toMatchObject({ failed: 0 });
-    expect(attempts).toEqual([maxAttempts]);
+    // A first delivery that leaves further attempts has no record, so it counts.
+    expect(attempts).toEqual([Math.min(2, maxAttempts)]);
   });
 
   test("does not use up the last retry", async () => {
