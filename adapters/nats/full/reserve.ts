@@ -23,7 +23,7 @@ const ROOMY_LIMITS = [2 ** 29, 2 ** 33];
 const AMPLE_BYTES = 2 ** 27;
 /** The server's limit is searched between these powers of two: 64 kB and 256 TB. */
 const [LEAST_EXPONENT, MOST_EXPONENT] = [16, 48];
-/** Each round trip of the search divides the exponents' range into this many parts. Four come within 0.6 %. */
+/** Each round trip of the search divides the range into this many parts. Four rounds come within 0.6 %. */
 const PARTS = 8;
 const ROUNDS = 4;
 /** How long a search's result is used, in milliseconds. An operator may raise the limit at any time. */
@@ -40,11 +40,12 @@ export interface ProducerRoom {
   readonly partBytes?: number;
 }
 
+/** Finds out how much of the storage is left to producers. */
 export class Reserve {
   /** The server's limit, from the last search. */
   #found = { limit: 0, until: -Infinity };
 
-  /** Returns the room outside the reserve, for a stream without a size. A roomy server takes one round trip. */
+  /** Returns the room outside the reserve, for a stream without a size. With much room, in one round trip. */
   async roomFor(api: JetStreamApi, config: StreamConfig): Promise<ProducerRoom> {
     const { session } = api;
     const isFound = session.now() < this.#found.until;
