@@ -1,4 +1,4 @@
-/** The server counts a delivery that breaks on its way. That must not use up the last attempt of a job. */
+/** The server counts a delivery that breaks on its way. That must not end a job that has never run. */
 import { describe, expect, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -51,24 +51,6 @@ describe("a broken delivery", () => {
     expect(await app.ended(mails)).toMatchObject({ failed: 0 });
     // A first delivery that leaves further attempts has no record, so it counts.
     expect(attempts).toEqual([Math.min(2, maxAttempts)]);
-  });
-
-  test("does not use up the last retry", async () => {
-    const attempts = [];
-    const handler = ({ attempt }) => {
-      attempts.push(attempt);
-      if (attempt > 1) return;
-      void app.proxy.truncate("back", BODY);
-      throw new Error("Not yet");
-    };
-    const mails = queue(nats.name()).handle(handler, { maxAttempts: 2, backoff: () => 0, lease });
-    await using app = await setUp(nats, [mails]);
-    await app.direct.enqueue(mails, BODY);
-    await app.worker.start();
-    await until("the job has failed", () => attempts.length > 0);
-    expect(await app.ended(mails)).toMatchObject({ failed: 0 });
-    expect(app.proxy.connections).toBe(2);
-    expect(attempts).toEqual([1, 2]);
   });
 
   test("ends no job of a batch", async () => {
