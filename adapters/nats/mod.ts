@@ -50,7 +50,7 @@
  *   counts as finished, while the other worker runs it too.
  * - *Delivery counts.* The server also counts deliveries that never reached a worker. If the message comes
  *   again at once, Eddy does not count that delivery. Otherwise it comes after its `ack_wait`, as a suspect
- *   with one attempt used, though it never ran. That is never its last attempt, which begins with a record.
+ *   with one attempt used, though it never ran. It then gets a record, so it runs at least once.
  *   Released and retried jobs are counted exactly.
  * - *Moving a job.* A crash between the copy and the ack leaves both, so the job runs once more. Sending a
  *   verdict again adds no second copy within `dedupeWindow`.
