@@ -70,15 +70,17 @@ export class ReadPacer {
    * Waits for room, and passes as many of the first queries to `send` as fit, at least one.
    *
    * @param measure asks for the stream's size. Called only if not all queries fit.
+   * @param guessedBytes the size to assume for each reply, if the caller can recover from a cut connection.
    */
   async read<T>(
     stream: string,
     queries: readonly MessageQuery[],
     send: (some: readonly MessageQuery[]) => Promise<T>,
     measure: () => Promise<unknown>,
+    guessedBytes = Infinity,
   ): Promise<T> {
     const reads = this.#of(stream);
-    let some = this.#waiting.length === 0 ? this.#take(reads, queries) : [];
+    let some = this.#waiting.length === 0 ? this.#take(reads, queries, guessedBytes) : [];
     if (some.length < queries.length && this.#isOutdated(reads)) {
       // Without a size, the reads only take longer.
       reads.measuring ??= measure()
@@ -91,7 +93,7 @@ export class ReadPacer {
     if (some.length === 0) {
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#waiting.push(() => {
-        some = this.#take(reads, queries);
+        some = this.#take(reads, queries, guessedBytes);
         if (some.length > 0) resolve();
         return some.length > 0;
       });
@@ -116,15 +118,16 @@ export class ReadPacer {
     return this.#connection.now() - size.readAt > SIZE_AGE_MS;
   }
 
-  #take(reads: StreamReads, queries: readonly MessageQuery[]): readonly MessageQuery[] {
+  #take(reads: StreamReads, queries: readonly MessageQuery[], guessedBytes: number): readonly MessageQuery[] {
     if (this.#isOutdated(reads)) reads.size = { ...reads.size, bytes: Infinity, lookupBytes: Infinity };
-    const isIdle = this.#inFlight.size === 0;
     let room = MAX_BYTES;
     for (const [other, bytes] of this.#inFlight) if (other !== reads) room -= bytes;
+    const guessed = Math.floor((room - (this.#inFlight.get(reads) ?? 0)) / guessedBytes);
+    const atLeast = Math.max(guessed, this.#inFlight.size === 0 ? 1 : 0);
     let count = 0;
     for (const query of queries) {
       reads.change(query, 1);
-      if (reads.maxBytes(this.#connection.maxPayload) > room && !(isIdle && count === 0)) {
+      if (count >= atLeast && reads.maxBytes(this.#connection.maxPayload) > room) {
         reads.change(query, -1);
         break;
       }

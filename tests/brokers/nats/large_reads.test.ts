@@ -164,3 +164,23 @@ test(
   },
   TIME_LIMIT_MS,
 );
+
+test(
+  "small jobs that come due in a large stream share their round trips",
+  async () => {
+    await using app = await appsOn(wide, "due");
+    await app.add(6, BODY.repeat(14), { delay: "1h" });
+    await fill(app.near, app.work, 512, () => ({ body: "small", delay: 1 }));
+    using trips = new RoundTrips();
+    const broker = () => new NatsBroker({ url: wide.url, openWebSocket: trips.openWebSocket });
+    const work = queue("due", { codec: "text" }).handleBatch(() => {}, { batchSize: 256 });
+    const jobs = createJobs({ broker, queues: [work] });
+    let acked = 0;
+    const count = await trips.of(async () => ({ acked } = await jobs.drain()));
+    await jobs.close();
+    expect(acked).toBe(512);
+    // Four reads at a time would take 128.
+    expect(count).toBeLessThan(64);
+  },
+  TIME_LIMIT_MS,
+);
