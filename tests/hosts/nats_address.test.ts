@@ -22,11 +22,16 @@ test("any node's address may have it, and the server does not receive it", () =>
   });
 });
 
-test("a command's job can be cancelled with index=true, but not with index=false", async () => {
-  for (const index of ["true", "false"])
-    await eddy(["enqueue", "mails", "1", "--id", index, "--broker", `${nats.url}?index=${index}`]);
-  expect(await cancel("true")).toMatchObject({ code: 0 });
-  expect(await cancel("false")).toMatchObject({ code: 1, err: expect.stringContaining("index") });
+test("a command's job without an id can be cancelled with index=true, but not with index=false", async () => {
+  const enqueue = async (index: boolean) =>
+    (await eddy(["enqueue", "mails", "1", "--broker", `${nats.url}?index=${index}`])).out.match(
+      /[\da-f-]{36}/,
+    )[0];
+  expect(await cancel(await enqueue(true))).toMatchObject({ code: 0 });
+  expect(await cancel(await enqueue(false))).toMatchObject({
+    code: 1,
+    err: expect.stringContaining("index"),
+  });
 });
 
 test("a job from createJobs can be cancelled", async () => {

@@ -359,3 +359,22 @@ describe("without room for a state stream", () => {
     expect(await q.jobs.counts(q.work)).toEqual({ ready: 0, delayed: 0, running: 0, failed: 0 });
   });
 });
+
+describe("in a store that tiny jobs have half filled", () => {
+  const nats = natsForFile(undefined, { maxFileStore: 2_000_000 });
+
+  test(
+    "all of them run, although their records would not fit",
+    async () => {
+      await using q = await oldQueue(nats);
+      let count = 0;
+      for (; (await nats.operator.api("INFO")).storage < 1_000_000; count += 100)
+        await put(q.before, ...Array.from({ length: 100 }, (_, n) => withId(`${count + n}`)));
+      const ran = new Set();
+      const jobs = q.appOf({ queues: [q.work.handle(({ id }) => void ran.add(id))] });
+      await jobs.drain({ budget: { maxTime: "2m" } });
+      expect(ran.size).toBe(count);
+    },
+    TIMEOUT_MS,
+  );
+});

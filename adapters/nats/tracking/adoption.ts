@@ -36,6 +36,8 @@ import { walk } from "../streams/walk.ts";
 import { adopted, type JobRecord, jobRecordKey } from "./record.ts";
 
 const PROGRESS_KEY = "adoption";
+/** Stands for a record in the checks for room. */
+const RECORD = { payload: new Uint8Array(512) };
 const SAVE_EVERY_MS = 500;
 /** After the pass, workers read new messages for this long, because a deploy leaves old programs running. */
 const DEPLOY_MS = 3_600_000;
@@ -147,10 +149,15 @@ export class Adoption {
     const taken = messages.filter(({ envelope, isTakenOver }) => !isTakenOver && this.takes(envelope));
     if (taken.length === 0) return;
     for (const message of taken) message.mayHaveSignals = true;
-    const connecting = this.#queue.api("claim", timeoutMs);
-    await Promise.allSettled(
-      taken.map(async (one) => this.#adopt(await connecting, identifyDelivered(one), storedMs(one.info))),
-    );
+    const adopt = async (api: JetStreamApi): Promise<void> => {
+      // An ended job's record is larger than a small job, so it must not take the workers' room.
+      await this.#checkRoom(api, taken);
+      await allEnded(taken.map((one) => this.#adopt(api, identifyDelivered(one), storedMs(one.info))));
+    };
+    await this.#queue
+      .api("claim", timeoutMs)
+      .then(adopt)
+      .catch(() => {});
   }
 
   /** Call when a parked message was copied to this sequence. Never rejects: `catchUp` finds the copy too. */
@@ -219,10 +226,7 @@ export class Adoption {
       let next = ends[stream];
       for await (const page of walk(api, names[stream], ">", unread(stream))) {
         const taken = page.filter(({ headers }) => this.takes(readEnvelope(headers)));
-        await queue.store.headroom.check(
-          api,
-          taken.map(() => ({ payload: "" })),
-        );
+        await this.#checkRoom(api, taken);
         if ((await allEnded(taken.map((one) => this.#adoptStored(api, one)))).includes(false))
           return "blocked";
         this.#advance({ [stream]: (page.at(-1) as StoredMessage).sequence + 1 });
@@ -242,6 +246,10 @@ export class Adoption {
     if (isNewlyDone) this.#advance({ doneAt: Math.floor(await queue.serverNow(api)) });
     if (hasRead || isNewlyDone) await this.#save(api);
     return isAtEnd ? "atEnd" : "outOfTime";
+  }
+
+  #checkRoom(api: JetStreamApi, jobs: readonly unknown[]): Promise<void> {
+    return this.#queue.store.headroom.check(api, Array(jobs.length).fill(RECORD));
   }
 
   #adoptStored(api: JetStreamApi, stored: StoredMessage): Promise<boolean> {

@@ -170,3 +170,17 @@ test.each(sized([0], [0, 1, 2]))(
     expect(await replicasOf(lost.url, late.name)).toEqual([3, 3, 3]);
   },
 );
+
+test("the doctor names a node that is offline", async () => {
+  await using own = new AsyncDisposableStack();
+  const { nodes, urls } = own.adopt(await NatsCluster.start(), (one) => one.stop());
+  await appAt(own, urls[0]).enqueue(queue("mails"), 1);
+  await nodes[2].kill();
+  const finding = await eventually(
+    () => durability({ url: urls[0] }).catch(() => undefined),
+    (one) => one?.status === "failed" && one.message.includes("offline"),
+  );
+  expect(problems([finding])[0]).toMatch(
+    /A node of the cluster is offline: \S*2\. .*Start or replace that node/,
+  );
+});

@@ -1,7 +1,9 @@
 import { expect, test } from "bun:test";
 import { job, put } from "../../../../adapters/conformance/steps.ts";
+import { createJobs, queue } from "../../../../runtimes/app/mod.ts";
 import { freePort } from "../../../support/kept_server.ts";
 import { startNatsAccount } from "../../../support/nats_account.ts";
+import { startNats } from "../../../support/nats_server.ts";
 import { expectHealthyWorker } from "./deployed.ts";
 import {
   checksWith,
@@ -66,6 +68,18 @@ test("a state stream that has one byte left", async () => {
     /^warning capacity: .*full: EDDY_STATE_emails\./,
     /^warning backlog: Queue emails: The NATS stream EDDY_STATE_emails is full/,
   );
+});
+
+test("a store that refuses producers", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { url } = stack.adopt(await startNats({ maxFileStore: 2_000_000 }), (one) => one.stop());
+  const jobs = stack.adopt(createJobs({ broker: url, log() {} }), (one) => one.close());
+  const fill = async () => {
+    for (;;) await jobs.enqueue(queue("mails"), "x".repeat(20_000));
+  };
+  await expect(fill()).rejects.toThrow("the remaining room is for workers");
+  const { findings } = await runDoctor(["--broker", url]);
+  expect(checksWith("warning", findings)).toContain("capacity");
 });
 
 test("an account without a free stream", async () => {
