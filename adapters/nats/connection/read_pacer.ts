@@ -14,6 +14,8 @@ import type { StreamInfo } from "nats.ws";
 const MAX_BYTES = 36 * 1_048_576;
 /** A stream's size counts for this many milliseconds, because the stream may grow. */
 const SIZE_AGE_MS = 1_000;
+/** So few reads of a stream are not worth a request for its size. Otherwise each idle queue would make one. */
+const FEW_READS = 4;
 /** A queue's state has many entries of up to this many bytes. Lookups by key count only what exceeds them. */
 const USUAL_ENTRY_BYTES = 1_024;
 
@@ -40,6 +42,7 @@ class StreamReads {
   /** Returns the most bytes that the replies can have. Reads with the same key can return the same message. */
   maxBytes(maxPayload: number): number {
     const { bytes, lookupBytes } = this.size;
+    if (bytes === Infinity && this.#count <= FEW_READS) return 0;
     const lookups = Math.min((this.#open.size - this.#sequences) * maxPayload, lookupBytes);
     const repeats = this.#count - this.#open.size;
     return Math.min(this.#sequences * maxPayload + lookups, bytes) + repeats * Math.min(maxPayload, bytes);
