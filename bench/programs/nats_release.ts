@@ -17,6 +17,7 @@ interface Setup {
   readonly jobs: number;
   readonly concurrency: number;
   readonly options?: object;
+  readonly hasIds?: boolean;
   readonly work?: (job: Job<unknown>) => Promise<unknown>;
 }
 
@@ -26,12 +27,12 @@ type Rates = Readonly<Record<"enqueue" | "work", number>>;
 const [commit = "e183adf3", rounds = "31"] = process.argv.slice(2);
 const server = await startNats();
 
-async function measure({ root, jobs, concurrency, options, work }: Setup): Promise<Rates> {
+async function measure({ root, jobs, concurrency, options, hasIds, work }: Setup): Promise<Rates> {
   const { NatsBroker } = await import(`${root}/adapters/nats/mod.ts`);
   await using version = await load(root, new NatsBroker({ url: server.url, ...options }));
   const { eddy, broker, platform } = version;
   const queue = eddy.queue(crypto.randomUUID(), { dedupeWindowMs: 5_000 });
-  const bodies = Array.from({ length: jobs }, (_, body) => ({ body }));
+  const bodies = Array.from({ length: jobs }, (_, body) => ({ body, ...(hasIds && { id: `${body}` }) }));
   const startedAt = performance.now();
   await new eddy.Producer({ broker, platform }).enqueueMany(queue, bodies);
   const enqueuedAt = performance.now();
@@ -69,6 +70,7 @@ for (const concurrency of [1, 16]) {
   await compare(`today and ${commit}, concurrency ${concurrency}`, today, { ...today, root: release.root });
 }
 const plain = { root: ROOT, jobs: 3_000, concurrency: 16 };
+await compare("with and without ids", { ...plain, hasIds: true }, plain);
 await compare("indexed and plain", { ...plain, options: { index: true } }, plain);
 await compare("three steps and plain", { ...plain, work: threeSteps }, plain);
 await server.stop();
