@@ -59,7 +59,7 @@ async function measure(entry: string, invocation: Invocation): Promise<Sample[]>
   const fill = (jobs: Fill): Promise<unknown> =>
     producer.call(`/fill?${new URLSearchParams(Object.entries(jobs))}`);
 
-  await fill({ jobs: 1 });
+  await fill({ jobs: 1, ...(invocation.isOrdered && { keys: 1 }) });
   await producer.call("/cron");
   if (beside) await fill(beside);
   const samples: Sample[] = [];
