@@ -31,6 +31,8 @@ test("on NATS and on a phone, jobs can be told apart, and no figure stands for a
   const { page, faults } = await open(app, "");
   await sees(page, "The nats broker keeps no history, so there are no rates");
   expect(await textsOf(page, ".totals dt")).toEqual(["Ready", "Running", "Waiting or delayed", "Failed"]);
+  // The problems arrive later, and would move the row from under the click.
+  await sees(page, "Fix the cause");
   await page.locator("a.row").click();
   await sees(page, "<img", ".body-start");
   await sees(page, "The nats broker keeps no history");
