@@ -4,14 +4,8 @@ import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { bunPlatform, chooseBroker, describeBroker, openBroker, serveHttp } from "../../runtimes/bun/mod.ts";
 import { assertBrokerCan } from "../../src/define/options.ts";
-import {
-  type Broker,
-  defineWorker,
-  type HandlerOptions,
-  Producer,
-  queue,
-  resolveOptions,
-} from "../../src/mod.ts";
+import { type Broker, type HandlerOptions, queue } from "../../src/mod.ts";
+import { defineWorker, Producer, resolveOptions } from "../support/parts.ts";
 import { World } from "../support/world.ts";
 import { eddy, scratch, startEddy } from "../surfaces/cli/process.ts";
 

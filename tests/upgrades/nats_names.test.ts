@@ -1,10 +1,11 @@
 // needs: nats, history
 /** Runs a worker of 0.5.0 beside names that it does not accept. */
 import { expect, test } from "bun:test";
-import { defineWorker, drain, Producer, queue } from "../../src/mod.ts";
-import { every, Schedules } from "../../src/schedules/mod.ts";
+import { queue } from "../../src/mod.ts";
+import { every } from "../../src/schedules/mod.ts";
 import { eventually } from "../support/eventually.ts";
 import { startNatsAccount } from "../support/nats_account.ts";
+import { defineWorker, drain, Producer, Schedules } from "../support/parts.ts";
 import { load, ROOT, unpack } from "./stored/releases.ts";
 
 const log = () => {};

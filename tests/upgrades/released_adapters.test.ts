@@ -4,7 +4,8 @@ import { expect, test } from "bun:test";
 import { symlinkSync } from "node:fs";
 import { resolve } from "node:path";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
-import { defineWorker, drain, PermanentError, Producer, queue, startWorker } from "../../src/mod.ts";
+import { PermanentError, queue } from "../../src/mod.ts";
+import { defineWorker, drain, Producer, startWorker } from "../support/parts.ts";
 import { scratch } from "../surfaces/cli/process.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");

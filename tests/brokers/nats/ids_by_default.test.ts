@@ -2,9 +2,9 @@
 import { afterEach, expect, test } from "bun:test";
 import { createJobs, jobFor, PermanentError, queue } from "../../../runtimes/app/mod.ts";
 import { createClient } from "../../../src/http/clients/client.ts";
-import { defineWorker } from "../../../src/mod.ts";
 import { natsForFile } from "../../support/nats_fixture.ts";
 import { forgetMessageIds } from "../../support/nats_state.ts";
+import { defineWorker } from "../../support/parts.ts";
 import { eddy } from "../../surfaces/cli/process.ts";
 import { openApp } from "../../surfaces/http/fixture.ts";
 

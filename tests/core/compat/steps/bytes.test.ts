@@ -1,8 +1,8 @@
 /** Bytes, and other values that JSON would lose, in steps, bodies, signals and results. */
 import { describe, expect, test } from "bun:test";
-import { testWorker } from "../../../../runtimes/testing.ts";
 import { createClient } from "../../../../src/http/clients/client.ts";
-import { defineWorker, InvalidBodyError, Producer, queue } from "../../../../src/mod.ts";
+import { InvalidBodyError, queue } from "../../../../src/mod.ts";
+import { defineWorker, Producer, testWorker } from "../../../support/parts.ts";
 import { noStrayRejections, World } from "../../../support/world.ts";
 import { flow } from "../waits/flow.ts";
 import { failOnce } from "./run.ts";

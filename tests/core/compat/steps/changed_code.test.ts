@@ -1,7 +1,8 @@
 /** Jobs that meet other code than the one that enqueued or started them. */
 import { describe, expect, test } from "bun:test";
 import * as v from "valibot";
-import { defineWorker, type Job, jobFor, Producer, queue } from "../../../../src/mod.ts";
+import { type Job, jobFor, queue } from "../../../../src/mod.ts";
+import { defineWorker, Producer } from "../../../support/parts.ts";
 import { noStrayRejections, World } from "../../../support/world.ts";
 import { children, flow, HOSTS } from "../waits/flow.ts";
 import { fail, failOnce } from "./run.ts";

@@ -2,16 +2,10 @@
 
 import { describe, expect, test } from "bun:test";
 import { seededRandom } from "../../../../runtimes/simulated.ts";
-import {
-  defineWorker,
-  drain,
-  type HandlerOptions,
-  type Job,
-  PermanentError,
-  queue,
-} from "../../../../src/mod.ts";
+import { type HandlerOptions, type Job, PermanentError, queue } from "../../../../src/mod.ts";
 import { define } from "../../../support/draining.ts";
 import { inFirstAttempt, SPARE_ATTEMPT } from "../../../support/first_attempt.ts";
+import { defineWorker, drain } from "../../../support/parts.ts";
 import { sized } from "../../../support/sized.ts";
 import { noStrayRejections, World } from "../../../support/world.ts";
 

@@ -1,8 +1,9 @@
 /** Interrupts generated handlers at each place, and expects the outcome of an undisturbed run. */
 import { expect, test } from "bun:test";
 import { seededRandom } from "../../../../runtimes/simulated.ts";
-import { drain, type Job } from "../../../../src/mod.ts";
+import type { Job } from "../../../../src/mod.ts";
 import { define } from "../../../support/draining.ts";
+import { drain } from "../../../support/parts.ts";
 import { sized } from "../../../support/sized.ts";
 import { noStrayRejections, World } from "../../../support/world.ts";
 import { generate } from "./programs.ts";

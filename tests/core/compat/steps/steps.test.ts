@@ -1,6 +1,7 @@
 /** Ordinary handler code with steps, interrupted and continued. */
 import { describe, expect, expectTypeOf, test } from "bun:test";
-import { type Job, Producer, queue } from "../../../../src/mod.ts";
+import { type Job, queue } from "../../../../src/mod.ts";
+import { Producer } from "../../../support/parts.ts";
 import { noStrayRejections, World } from "../../../support/world.ts";
 import { fail, failOnce, run } from "./run.ts";
 

@@ -6,17 +6,14 @@
 import { MemoryBroker } from "../../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../../runtimes/simulated.ts";
 import {
-  defineWorker,
-  drain,
   type EnqueueOptions,
   type HandlerOptions,
   type Job,
-  Producer,
   queue,
-  startWorker,
   type WorkerOptions,
 } from "../../../../src/mod.ts";
 import { durationMs } from "../../../../src/util/duration.ts";
+import { defineWorker, drain, Producer, startWorker } from "../../../support/parts.ts";
 
 export const HOSTS = ["worker", "cron"] as const;
 export const parents = queue("parents");

@@ -3,15 +3,8 @@ import { describe, expect, test } from "bun:test";
 import { wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../../runtimes/simulated.ts";
-import {
-  type Broker,
-  type Capability,
-  defineWorker,
-  drain,
-  type Job,
-  Producer,
-  startWorker,
-} from "../../../../src/mod.ts";
+import type { Broker, Capability, Job } from "../../../../src/mod.ts";
+import { defineWorker, drain, Producer, startWorker } from "../../../support/parts.ts";
 import { sized } from "../../../support/sized.ts";
 import { children, flow, HOSTS, parents } from "./flow.ts";
 

@@ -1,6 +1,7 @@
 // A handler with job.step and job.waitFor. It sends a mail, and waits three days or until the click.
 import * as v from "valibot";
-import { defineWorker, queue } from "../../../../src/mod.ts";
+import { queue } from "../../../../src/mod.ts";
+import { defineWorker } from "../../../support/parts.ts";
 
 export const onboarding = queue("onboarding", { body: v.object({ email: v.string() }) });
 

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { drain, type Job, jobFor, TooLargeError, UnknownJobError } from "../../../../src/mod.ts";
+import { type Job, jobFor, TooLargeError, UnknownJobError } from "../../../../src/mod.ts";
+import { drain } from "../../../support/parts.ts";
 import { noStrayRejections } from "../../../support/world.ts";
 import { fail, failOnce } from "../steps/run.ts";
 import { children, flow, HOSTS, parents } from "./flow.ts";

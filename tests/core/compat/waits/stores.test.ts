@@ -7,15 +7,9 @@ import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { PostgresBroker } from "../../../../adapters/postgres/mod.ts";
 import { RedisTcpBroker } from "../../../../adapters/redis/tcp/mod.ts";
 import { bunPlatform } from "../../../../runtimes/bun/mod.ts";
-import {
-  type Broker,
-  defineWorker,
-  Producer,
-  queue,
-  startWorker,
-  TooLargeError,
-} from "../../../../src/mod.ts";
+import { type Broker, queue, TooLargeError } from "../../../../src/mod.ts";
 import { startNats } from "../../../support/nats_server.ts";
+import { defineWorker, Producer, startWorker } from "../../../support/parts.ts";
 import { startPostgres } from "../../../support/postgres_server.ts";
 import { startRedis } from "../../../support/redis_server.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { createJobs } from "../../../../runtimes/app/mod.ts";
-import { runOnce, testWorker } from "../../../../runtimes/testing.ts";
-import { defineWorker } from "../../../../src/mod.ts";
+import { runOnce } from "../../../../runtimes/testing.ts";
+import { defineWorker, testWorker } from "../../../support/parts.ts";
 import { children, parents } from "./flow.ts";
 import worker, { onboarding } from "./onboarding.ts";
 
