@@ -1,6 +1,6 @@
 /**
  * The key of a private option of the brokers for Workers. Its value replaces the broker's network, timers and
- * randomness, which a Worker may not use while it starts. See `runtimes/app/workers/rehearsal`.
+ * randomness, which a Worker may not use while it starts. See `runtimes/app/cloudflare/rehearsal`.
  *
  * @module
  */

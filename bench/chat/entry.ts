@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { createJobs } from "../../runtimes/app/workers.ts";
+import { createJobs } from "../../runtimes/app/cloudflare.ts";
 import { metered, type ObjectClass, takeRows } from "../cost/metered_object.ts";
 import { OPTIONS, route } from "./app.ts";
 

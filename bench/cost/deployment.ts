@@ -21,7 +21,9 @@ function templatePlugin(template: Template): BunPlugin {
     name: "template",
     setup(build) {
       build.onResolve({ filter: /^measured-template$/ }, () => ({ path: index }));
-      build.onResolve({ filter: /^eddy\/app$/ }, () => ({ path: resolve(ROOT, "runtimes/app/workers.ts") }));
+      build.onResolve({ filter: /^eddy\/app$/ }, () => ({
+        path: resolve(ROOT, "runtimes/app/cloudflare.ts"),
+      }));
       build.onResolve({ filter: /^eddy\// }, ({ path }) => ({
         path:
           path === "eddy/workers"

@@ -4,7 +4,7 @@
  * @module
  */
 import template, { EddyQueue } from "measured-template";
-import type { InvocationContext } from "../../runtimes/workers/mod.ts";
+import type { InvocationContext } from "../../runtimes/cloudflare/mod.ts";
 import { type MeteredNamespace, metered, pass, skipMinute, takeRows } from "./metered_object.ts";
 import { type App, progress } from "./worker.ts";
 

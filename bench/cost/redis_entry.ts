@@ -9,7 +9,7 @@ import {
   type ConsumerObjectStub,
   consumerObject,
   type InvocationContext,
-} from "../../runtimes/workers/mod.ts";
+} from "../../runtimes/cloudflare/mod.ts";
 import { type MeteredNamespace, metered, pass, skipMinute } from "./metered_object.ts";
 import definition, { type App, progress } from "./worker.ts";
 

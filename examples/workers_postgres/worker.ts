@@ -9,7 +9,7 @@
 import postgres from "postgres";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 // In your own project, import "eddy/app".
-import { createJobs } from "../../runtimes/app/workers.ts";
+import { createJobs } from "../../runtimes/app/cloudflare.ts";
 import { emails } from "../emails.ts";
 
 /** The bindings in `wrangler.toml`. */

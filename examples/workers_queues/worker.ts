@@ -6,7 +6,7 @@
  */
 
 import { createDashboard, createJobs } from "../../runtimes/app/workers_mod.ts";
-import { CloudflareQueues, createQueueHandler, type QueueBinding } from "../../runtimes/workers/mod.ts";
+import { CloudflareQueues, createQueueHandler, type QueueBinding } from "../../runtimes/cloudflare/mod.ts";
 import { emails } from "../emails.ts";
 
 /** The bindings in `wrangler.toml`. */

@@ -6,7 +6,7 @@
  * @module
  */
 // In your own project, import "eddy/app".
-import { createJobs } from "../../runtimes/app/workers.ts";
+import { createJobs } from "../../runtimes/app/cloudflare.ts";
 import { emails } from "../emails.ts";
 
 const jobs = createJobs({ queues: [emails] });

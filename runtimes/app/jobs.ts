@@ -24,8 +24,8 @@ import { managing, type ScheduleMethods } from "../../src/schedules/managing.ts"
 import { inMilliseconds } from "../../src/util/duration.ts";
 import { isRecord, options, validate } from "../../src/util/validate.ts";
 import { BUDGET_LIMITS, checkedBudget, chosenQueues, QUEUE_NAMES } from "../../src/worker/drain/options.ts";
+import { harmless } from "../platform/cloudflare/console_log.ts";
 import { consoleLog } from "../platform/shared/console_log.ts";
-import { harmless } from "../platform/workers/console_log.ts";
 import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
 import { withDeclared } from "./methods.ts";
 import {

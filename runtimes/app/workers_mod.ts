@@ -14,15 +14,15 @@
  * @module
  */
 import { InvalidOptionError } from "../../src/errors.ts";
+import { createDashboard as dashboardOf, type WorkersDashboardOptions } from "./cloudflare/dashboard.ts";
+import { partsOf, workersJobs } from "./cloudflare/jobs.ts";
 import type { RouteHandler } from "./host.ts";
 import type { BaseJobs } from "./jobs.ts";
 import type { GivenOptions, JobsOptions } from "./options/options.ts";
-import { createDashboard as dashboardOf, type WorkersDashboardOptions } from "./workers/dashboard.ts";
-import { partsOf, workersJobs } from "./workers/jobs.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";
-export { createQueueObject } from "./workers/object.ts";
+export { createQueueObject } from "./cloudflare/object.ts";
 export type { BaseJobs as Jobs, JobsOptions, WorkersDashboardOptions as DashboardOptions };
 
 /**

@@ -15,12 +15,12 @@ import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 import { connectNats } from "../brokers/nats.ts";
-import { invocationBroker } from "../workers/invocation_broker.ts";
+import { invocationBroker } from "../cloudflare/invocation_broker.ts";
 import type { Jobs } from "./app_jobs.ts";
+import { appJobs, connectOverHttp, openRehearsedRedis } from "./cloudflare/app.ts";
+import { openRehearsedNats } from "./cloudflare/rehearsal/nats_replies.ts";
+import type { OpenRehearsed } from "./cloudflare/rehearsal/stage.ts";
 import { brokerSpec, type GivenOptions, type Variables } from "./options/options.ts";
-import { appJobs, connectOverHttp, openRehearsedRedis } from "./workers/app.ts";
-import { openRehearsedNats } from "./workers/rehearsal/nats_replies.ts";
-import type { OpenRehearsed } from "./workers/rehearsal/stage.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";

@@ -17,7 +17,7 @@ test("the tests of types compile", async () => {
   );
   expect(files).toContain("tests/core/define/body_types.test.ts");
   const config = join(ROOT, "node_modules/.cache/tsconfig.types.json");
-  const include = [...files, "runtimes/workers/*.d.ts"].map((file) => join(ROOT, file));
+  const include = [...files, "runtimes/cloudflare/*.d.ts"].map((file) => join(ROOT, file));
   await Bun.write(config, JSON.stringify({ extends: join(ROOT, "tsconfig.json"), include, exclude: [] }));
   const lines = (
     await Bun.$`node_modules/.bin/tsc -p ${config} --listFiles`.cwd(ROOT).nothrow().text()

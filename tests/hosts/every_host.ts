@@ -80,7 +80,7 @@ const serveOnBun = ({ file }: App) => `
 
 /** Resolves Eddy to its source, with the alias that wrangler's settings have for NATS. */
 function eddyOnWorkers({ EDDY_BROKER }: Env): BunPlugin {
-  const app = EDDY_BROKER.startsWith("ws") ? "runtimes/app/workers_nats.ts" : "runtimes/app/workers.ts";
+  const app = EDDY_BROKER.startsWith("ws") ? "runtimes/app/workers_nats.ts" : "runtimes/app/cloudflare.ts";
   const sources: Record<string, string> = { ...jsr.exports, "./app": app };
   return {
     name: "eddy",

@@ -54,7 +54,7 @@ test("if dispatchEvent cannot be wrapped, a helper's rejection still stays in it
 test("if workerd passes a request's context to a timeout, Eddy logs an error", async () => {
   await using folder = await scratch({
     "worker.js": `
-      import { onlyBindings } from ${pathOf("runtimes/platform/workers/env_context.ts")};
+      import { onlyBindings } from ${pathOf("runtimes/platform/cloudflare/env_context.ts")};
       export default {
         async fetch({ url }) {
           const errors = [];

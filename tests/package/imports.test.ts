@@ -45,7 +45,7 @@ describe("imports", () => {
   });
 
   test("of the cron library are only reached through eddy/schedules", () => {
-    const entries = ["src/mod.ts", "src/http/mod.ts", "runtimes/workers/mod.ts", "runtimes/cli/main.ts"];
+    const entries = ["src/mod.ts", "src/http/mod.ts", "runtimes/cloudflare/mod.ts", "runtimes/cli/main.ts"];
     expect(reachedFrom(entries)).not.toContain("src/schedules/times.ts");
     expect(reachedFrom(["src/schedules/mod.ts"])).toContain("src/schedules/times.ts");
   });
@@ -215,7 +215,7 @@ test("current code imports compat only to export it, for job.step, and to take o
   );
   expect(importers.map(({ path }) => path).sort()).toEqual([
     "runtimes/testing.ts",
-    "runtimes/workers/mod.ts",
+    "runtimes/cloudflare/mod.ts",
     "src/integrations/telemetry/opentelemetry.ts",
     "src/mod.ts",
     "src/schedules/adopt.ts",
@@ -277,12 +277,12 @@ describe("the walls", () => {
   test("keep brokers, apps and commands out of the shim", () => {
     const shim = sources.filter(({ path }) => path.startsWith("runtimes/platform/"));
     expect(links(shim, (_, to) => /^(adapters|runtimes)\/(?!platform\/)/.test(to))).toEqual([
-      "runtimes/platform/workers.ts imports runtimes/workers/types.ts",
+      "runtimes/platform/cloudflare.ts imports runtimes/cloudflare/types.ts",
     ]);
   });
 
   test("keep the TCP socket of NATS out of Workers", () => {
-    const entries = ["runtimes/app/workers_nats.ts", "runtimes/app/workers/rehearsal/nats_adapter.ts"];
+    const entries = ["runtimes/app/workers_nats.ts", "runtimes/app/cloudflare/rehearsal/nats_adapter.ts"];
     expect(reachedFrom(entries, "loads")).not.toContain("adapters/nats/connection/tcp_socket.ts");
     expect(reachedFrom(["adapters/nats/mod.ts"], "loads")).toContain(
       "adapters/nats/connection/tcp_socket.ts",

@@ -1,5 +1,5 @@
 /**
- * Lets tests on Bun import the files of `runtimes/workers` that do not need workerd's own classes.
+ * Lets tests on Bun import the files of `runtimes/cloudflare` that do not need workerd's own classes.
  *
  * @module
  */

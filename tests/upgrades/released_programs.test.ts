@@ -83,7 +83,7 @@ describe.each(RELEASES)("%s", (commit) => {
   });
 
   test("the examples compile", async () => {
-    const config = { extends: "./tsconfig.json", include: ["examples", "runtimes/workers/*.d.ts"] };
+    const config = { extends: "./tsconfig.json", include: ["examples", "runtimes/cloudflare/*.d.ts"] };
     await Bun.write(join(checkout, "examples.json"), JSON.stringify(config));
     expect(await sh("tsc -p examples.json")).toBe("");
   });

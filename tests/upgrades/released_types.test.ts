@@ -18,7 +18,7 @@ const MOVED = {
 
 /** Returns the compiler's errors for some programs, with the source in `root`. */
 async function errorsOf(root: string, pattern: string, config: string): Promise<[string, number]> {
-  const include = [`${root}/${PROGRAMS}/${pattern}`, `${root}/runtimes/workers/*.d.ts`];
+  const include = [`${root}/${PROGRAMS}/${pattern}`, `${root}/runtimes/cloudflare/*.d.ts`];
   await Bun.write(config, JSON.stringify({ extends: `${root}/tsconfig.json`, include }));
   const { stdout, exitCode } = await Bun.$`${ROOT}/node_modules/.bin/tsc -p ${config}`.nothrow().quiet();
   return [String(stdout), exitCode];

@@ -52,8 +52,8 @@ test("in a Durable Object that is not deployed yet", async () => {
   const entry = join(release.root, "entry.ts");
   writeFileSync(
     entry,
-    `import * as released from "./runtimes/app/workers.ts";
-    import { createJobs, queue } from "${ROOT}/runtimes/app/workers.ts";
+    `import * as released from "./runtimes/app/cloudflare.ts";
+    import { createJobs, queue } from "${ROOT}/runtimes/app/cloudflare.ts";
     const handled = (define) => define("work").handle(({ signal }) => new Promise((end) => signal.addEventListener("abort", end)));
     export class EddyQueue extends released.createJobs({ queues: [handled(released.queue)] }).QueueObject {}
     const work = handled(queue);

@@ -5,8 +5,8 @@
  */
 import { type Warn, warnOnce } from "../../../adapters/kit/warnings.ts";
 import type { LogSink } from "../../../src/log.ts";
+import { harmless } from "../../platform/cloudflare/console_log.ts";
 import { consoleLog } from "../../platform/shared/console_log.ts";
-import { harmless } from "../../platform/workers/console_log.ts";
 import type { Settings } from "../options/options.ts";
 
 /**

@@ -5,7 +5,7 @@ import { waitFor } from "../../../adapters/conformance/signal_steps.ts";
 import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
+import type { AlarmStorage } from "../../../runtimes/cloudflare/types.ts";
 import type { BrokerQueue, Delivery } from "../../../src/broker.ts";
 import { queue as declare } from "../../../src/mod.ts";
 import { objectStorage } from "../../hosts/workers/object_storage.ts";

@@ -15,11 +15,11 @@ import {
 } from "../../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { DueRecords } from "../../../runtimes/workers/objects/queue/due_records.ts";
-import type { ObjectCall } from "../../../runtimes/workers/objects/queue/protocol.ts";
-import { DurableObjectBroker } from "../../../runtimes/workers/objects/queue/remote_broker.ts";
-import { ObjectQueues } from "../../../runtimes/workers/objects/queue/stored_queues.ts";
-import type { AlarmStorage, ObjectNamespace } from "../../../runtimes/workers/types.ts";
+import { DueRecords } from "../../../runtimes/cloudflare/objects/queue/due_records.ts";
+import type { ObjectCall } from "../../../runtimes/cloudflare/objects/queue/protocol.ts";
+import { DurableObjectBroker } from "../../../runtimes/cloudflare/objects/queue/remote_broker.ts";
+import { ObjectQueues } from "../../../runtimes/cloudflare/objects/queue/stored_queues.ts";
+import type { AlarmStorage, ObjectNamespace } from "../../../runtimes/cloudflare/types.ts";
 import { ANY_SIGNAL, type Broker, type BrokerQueue, type Settlement } from "../../../src/broker.ts";
 import { objectStorage } from "../../hosts/workers/object_storage.ts";
 import { until } from "../../support/until.ts";

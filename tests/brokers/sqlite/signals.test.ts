@@ -14,8 +14,8 @@ import {
 } from "../../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { ObjectQueues } from "../../../runtimes/workers/objects/queue/stored_queues.ts";
-import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
+import { ObjectQueues } from "../../../runtimes/cloudflare/objects/queue/stored_queues.ts";
+import type { AlarmStorage } from "../../../runtimes/cloudflare/types.ts";
 import { type Broker, type BrokerQueue, ENDED_KNOWN_MS, GONE, type QueueRules } from "../../../src/broker.ts";
 import { queue as declare } from "../../../src/mod.ts";
 import { objectStorage } from "../../hosts/workers/object_storage.ts";

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
-import { platformAlone } from "../../../runtimes/platform/workers.ts";
+import { platformAlone } from "../../../runtimes/platform/cloudflare.ts";
 import { seededRandom } from "../../../runtimes/simulated.ts";
 import { drained } from "../../support/draining.ts";
 import { inFirstAttempt, SPARE_ATTEMPT } from "../../support/first_attempt.ts";

@@ -1,7 +1,7 @@
 /** A shop with four partitions: in Durable Objects, or on Redis with a cron. */
 
 import { env } from "cloudflare:workers";
-import { createJobs } from "../../../runtimes/app/workers.ts";
+import { createJobs } from "../../../runtimes/app/cloudflare.ts";
 import { every, schedules } from "../../../src/schedules/mod.ts";
 import { shop } from "./shop.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { createJobs, queue } from "../../../runtimes/app/workers.ts";
+import { createJobs, queue } from "../../../runtimes/app/cloudflare.ts";
 
 interface R2Object {
   readonly key: string;

@@ -9,7 +9,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-poke-starts",
     loses: "an enqueue starts a consumer's object that was never started",
-    file: "runtimes/workers/objects/consumer_object.ts",
+    file: "runtimes/cloudflare/objects/consumer_object.ts",
     search: "if (on !== true) await this.#storage.put(ON, true);",
     replace: "if (on !== true) return;",
     tests: ["tests/hosts/workers/no_cron.test.ts"],
@@ -17,7 +17,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-stopped-stays",
     loses: "a consumer's object that was stopped is started on purpose only",
-    file: "runtimes/workers/objects/consumer_object.ts",
+    file: "runtimes/cloudflare/objects/consumer_object.ts",
     search: "if (on === false) return;",
     replace: "",
     tests: ["tests/hosts/workers/no_cron.test.ts"],
@@ -25,7 +25,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-poke-kept-back",
     loses: "the call of the consumer's object is one of the invocation's requests",
-    file: "runtimes/workers/invocations.ts",
+    file: "runtimes/cloudflare/invocations.ts",
     search: "requests - POKE_REQUESTS",
     replace: "requests",
     tests: ["tests/hosts/workers/poking.test.ts"],
@@ -33,7 +33,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-own-connection",
     loses: "no invocation uses the connection of another",
-    file: "runtimes/workers/invocation_broker.ts",
+    file: "runtimes/cloudflare/invocation_broker.ts",
     search: "const key = id + brokerKey;",
     replace: "const key = brokerKey;",
     tests: ["tests/hosts/workers/nats_url.test.ts"],
@@ -41,7 +41,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-shared-files",
     loses: "invocations that share their files get no id",
-    file: "runtimes/platform/workers/invocation_id.ts",
+    file: "runtimes/platform/cloudflare/invocation_id.ts",
     search: "return id === MARKER ? undefined : id;",
     replace: "return id;",
     tests: ["tests/hosts/workers/nats_url.test.ts"],
@@ -49,7 +49,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-pause-after-failure",
     loses: "an object pauses after a drain that failed, even if it was poked meanwhile",
-    file: "runtimes/workers/objects/broker_drains.ts",
+    file: "runtimes/cloudflare/objects/broker_drains.ts",
     search: "this.#isPoked = false;\n      return retryInMs;",
     replace: "return retryInMs;",
     tests: ["tests/hosts/workers/object_rules.test.ts"],
@@ -57,7 +57,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-finished-deadline",
     loses: "a job that has finished no longer limits the time of an object's drain",
-    file: "runtimes/workers/objects/broker_drains.ts",
+    file: "runtimes/cloudflare/objects/broker_drains.ts",
     search: '["finished", "cancelled",',
     replace: '["cancelled",',
     tests: ["tests/hosts/workers/object_rules.test.ts"],
@@ -65,7 +65,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-overdue-alarm",
     loses: "an overdue alarm is set again, even if nothing calls the object",
-    file: "runtimes/workers/objects/shared/alarm.ts",
+    file: "runtimes/cloudflare/objects/shared/alarm.ts",
     search: "this.#clock.setTimer(leftMs, () => this.#watch())",
     replace: "undefined",
     tests: ["tests/hosts/workers/object_rules.test.ts"],
@@ -73,7 +73,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-waiting-alarm",
     loses: "an alarm that waits for the event of the last one is not written again",
-    file: "runtimes/workers/objects/shared/alarm.ts",
+    file: "runtimes/cloudflare/objects/shared/alarm.ts",
     search: "this.#handledAt = Number.POSITIVE_INFINITY;",
     replace: "",
     tests: ["tests/hosts/workers/object_rules.test.ts"],
@@ -81,7 +81,7 @@ export const WORKERS: readonly Mutant[] = [
   {
     name: "workers-slow-alarm",
     loses: "an alarm that is only slow is not replaced for ever",
-    file: "runtimes/workers/objects/shared/alarm.ts",
+    file: "runtimes/cloudflare/objects/shared/alarm.ts",
     search: "2 * this.#overdueMs",
     replace: "this.#overdueMs",
     tests: ["tests/hosts/workers/object_rules.test.ts"],

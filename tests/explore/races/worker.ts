@@ -1,5 +1,5 @@
 /** A Cloudflare Worker whose queues are Durable Objects. It responds with the history of the posted plan. */
-import { createJobs } from "../../../runtimes/app/workers.ts";
+import { createJobs } from "../../../runtimes/app/cloudflare.ts";
 import { play, queuesOf } from "./play.ts";
 
 const queues = queuesOf("object");

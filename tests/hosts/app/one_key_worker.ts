@@ -1,5 +1,5 @@
 /** A Worker that fills a queue, cancels keys and a parent, and lets jobs fail. */
-import { createJobs, queue } from "../../../runtimes/app/workers.ts";
+import { createJobs, queue } from "../../../runtimes/app/cloudflare.ts";
 
 const mails = queue("mails").handle(() => {});
 const broken = queue("broken").workflow(() => Promise.reject(new Error("no")), {

@@ -1,5 +1,5 @@
 /** An app that sees each request as if it had come to the host in the header `x-host`. */
-import { createJobs, queue } from "../../../runtimes/app/workers.ts";
+import { createJobs, queue } from "../../../runtimes/app/cloudflare.ts";
 
 const mails = queue("mails").handle(() => {});
 const jobs = createJobs({ queues: [mails], log: () => {} });

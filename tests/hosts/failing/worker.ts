@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type InvocationContext, workersPlatform } from "../../../runtimes/workers/mod.ts";
+import { type InvocationContext, workersPlatform } from "../../../runtimes/cloudflare/mod.ts";
 import { runFailing } from "./failing.ts";
 
 export default {

@@ -3,7 +3,7 @@
 import { env } from "cloudflare:workers";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { createJobs } from "../../../runtimes/app/workers.ts";
+import { createJobs } from "../../../runtimes/app/cloudflare.ts";
 import { tenantApp } from "./tenants.ts";
 
 const tenant = new AsyncLocalStorage<string>();

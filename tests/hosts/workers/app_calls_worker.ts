@@ -1,8 +1,8 @@
 /** An app whose object records its calls. Each route takes the name of a queue, which has its own object. */
 import { withEnv } from "cloudflare:workers";
-import { createJobs, queue } from "../../../runtimes/app/workers.ts";
-import { DurableObjectBroker, type ObjectNamespace } from "../../../runtimes/workers/mod.ts";
-import type { ObjectAnswer, ObjectCall } from "../../../runtimes/workers/objects/queue/protocol.ts";
+import { createJobs, queue } from "../../../runtimes/app/cloudflare.ts";
+import { DurableObjectBroker, type ObjectNamespace } from "../../../runtimes/cloudflare/mod.ts";
+import type { ObjectAnswer, ObjectCall } from "../../../runtimes/cloudflare/objects/queue/protocol.ts";
 
 interface Env {
   readonly EDDY_QUEUE: ObjectNamespace;

@@ -1,6 +1,6 @@
 /** An app with the option `on`. It responds with the ids of the dead letters that it has heard of. */
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { createJobs, type EventListener, queue } from "../../../runtimes/app/workers.ts";
+import { createJobs, type EventListener, queue } from "../../../runtimes/app/cloudflare.ts";
 
 const dead: string[] = [];
 const on: EventListener = (event) => {

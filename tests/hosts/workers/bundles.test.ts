@@ -131,7 +131,7 @@ interface Expected {
   readonly rooms: readonly string[];
 }
 
-const CORE = ["adapters/kit", "devalue", "runtimes/platform", "runtimes/workers", "src", "valibot"];
+const CORE = ["adapters/kit", "devalue", "runtimes/platform", "runtimes/cloudflare", "src", "valibot"];
 const HTTP = ["hono", "src/http"];
 const REDIS = ["@upstash", "adapters/redis", "uncrypto"];
 /** `eddy/app` opens Redis from a URL. */

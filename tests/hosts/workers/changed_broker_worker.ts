@@ -2,7 +2,7 @@
 import { env } from "cloudflare:workers";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { createJobs, every, queue, schedules } from "../../../runtimes/app/workers_nats.ts";
-import { DurableObjectBroker } from "../../../runtimes/workers/mod.ts";
+import { DurableObjectBroker } from "../../../runtimes/cloudflare/mod.ts";
 
 const OPTIONS = {
   redisFunction: { broker: () => new RedisBroker({ url: env.REDIS, token: env.EDDY_BROKER_TOKEN }) },

@@ -11,7 +11,7 @@ import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { DurableObjectBroker, type ObjectNamespace, queueObject } from "../../../runtimes/workers/mod.ts";
+import { DurableObjectBroker, type ObjectNamespace, queueObject } from "../../../runtimes/cloudflare/mod.ts";
 import { natsEngine } from "../../brokers/conformance/nats_engine.ts";
 import { type CaseResult, CELLS, type CellName } from "./cells.ts";
 import { runCell } from "./run_cell.ts";

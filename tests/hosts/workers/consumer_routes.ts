@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ConsumerObjectStub } from "../../../runtimes/workers/mod.ts";
+import type { ConsumerObjectStub } from "../../../runtimes/cloudflare/mod.ts";
 
 /**
  * Handles `/test/start`, `/test/stop`, `/test/poke` and `/test/status`. Returns undefined for other paths.

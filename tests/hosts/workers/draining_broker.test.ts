@@ -2,9 +2,9 @@
 import { expect, spyOn, test } from "bun:test";
 import { QUEUE_METHODS } from "../../../adapters/kit/wrap_queue.ts";
 import { enqueueSync } from "../../../adapters/sqlite/mod.ts";
-import { DrainingBroker } from "../../../runtimes/workers/objects/queue/draining_broker.ts";
-import type { ObjectVerb } from "../../../runtimes/workers/objects/queue/protocol.ts";
-import { ObjectQueues } from "../../../runtimes/workers/objects/queue/stored_queues.ts";
+import { DrainingBroker } from "../../../runtimes/cloudflare/objects/queue/draining_broker.ts";
+import type { ObjectVerb } from "../../../runtimes/cloudflare/objects/queue/protocol.ts";
+import { ObjectQueues } from "../../../runtimes/cloudflare/objects/queue/stored_queues.ts";
 import { defaultSettings } from "../../../src/define/queue.ts";
 import { queue } from "../../../src/mod.ts";
 import { objectStorage } from "./object_storage.ts";

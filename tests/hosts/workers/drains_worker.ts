@@ -6,7 +6,7 @@ import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { metered, takeRows } from "../../../bench/cost/metered_object.ts";
 import { createJobs, every, queue, schedules } from "../../../runtimes/app/workers_nats.ts";
-import { consumerObject } from "../../../runtimes/workers/mod.ts";
+import { consumerObject } from "../../../runtimes/cloudflare/mod.ts";
 
 const report = async (what) => await (await fetch(`${env.SINK}/${what}`)).text();
 const options = { concurrency: 4, ...JSON.parse(env.HANDLER ?? "{}") };

@@ -82,7 +82,7 @@ export async function startTemplate({
     entry,
     (!redis ? withCountedBindings(source) : consumer ? withConsumer(source) : source)
       .replaceAll('"eddy/workers"', JSON.stringify(join(ROOT, "runtimes/app/workers_mod.ts")))
-      .replaceAll('"eddy/app"', JSON.stringify(join(ROOT, "runtimes/app/workers.ts")))
+      .replaceAll('"eddy/app"', JSON.stringify(join(ROOT, "runtimes/app/cloudflare.ts")))
       .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts"))),
   );
   const workerd = await Workerd.start({

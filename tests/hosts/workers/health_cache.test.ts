@@ -1,6 +1,6 @@
 /** Tests how long an isolate reuses the response of `/health`. */
 import { expect, test } from "bun:test";
-import { HealthCache } from "../../../runtimes/workers/health_cache.ts";
+import { HealthCache } from "../../../runtimes/cloudflare/health_cache.ts";
 import { World } from "../../support/world.ts";
 
 function setUp(status: number) {

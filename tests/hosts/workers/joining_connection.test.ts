@@ -2,8 +2,8 @@
 import { beforeEach, expect, spyOn, test } from "bun:test";
 import { waitFor } from "../../../adapters/conformance/signal_steps.ts";
 import { ids, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
-import { ObjectQueues } from "../../../runtimes/workers/objects/queue/stored_queues.ts";
-import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
+import { ObjectQueues } from "../../../runtimes/cloudflare/objects/queue/stored_queues.ts";
+import type { AlarmStorage } from "../../../runtimes/cloudflare/types.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { objectStorage } from "./object_storage.ts";
 

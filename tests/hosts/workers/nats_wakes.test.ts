@@ -1,6 +1,6 @@
 /** On NATS, jobs continue without waiting for the next poll or the next cron. */
 import { afterEach, expect, test } from "bun:test";
-import type { ConsumerStatus } from "../../../runtimes/workers/objects/consumer_object.ts";
+import type { ConsumerStatus } from "../../../runtimes/cloudflare/objects/consumer_object.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 import { Workerd } from "../../support/workerd.ts";

@@ -1,7 +1,7 @@
 // needs: redis
 /** Tests a Worker with a consumer's object and no cron. An enqueue is enough to start it. */
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
-import type { ConsumerStatus } from "../../../runtimes/workers/objects/consumer_object.ts";
+import type { ConsumerStatus } from "../../../runtimes/cloudflare/objects/consumer_object.ts";
 import { startCallsSink } from "../../support/calls_sink.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import type { Workerd } from "../../support/workerd.ts";

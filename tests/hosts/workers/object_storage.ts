@@ -1,7 +1,7 @@
 import { Database, SQLiteError } from "bun:sqlite";
 import type { SqlSource } from "../../../adapters/sqlite/connection/driver.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
-import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
+import type { AlarmStorage } from "../../../runtimes/cloudflare/types.ts";
 
 /** Returns the SQL of an object's storage on Bun, for tests that need a simulated clock. */
 export function objectStorage(): AlarmStorage {

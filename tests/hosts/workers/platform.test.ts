@@ -1,8 +1,8 @@
 /** Tests the Platform for Workers: the port's cases inside workerd, and its limits. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { workersLimits } from "../../../runtimes/platform/workers/limits.ts";
-import { workersPlatform } from "../../../runtimes/platform/workers.ts";
+import { workersLimits } from "../../../runtimes/platform/cloudflare/limits.ts";
+import { workersPlatform } from "../../../runtimes/platform/cloudflare.ts";
 import { startPlatformServer } from "../../support/platform_server.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { platformApplies, platformCases } from "../platform_cases.ts";

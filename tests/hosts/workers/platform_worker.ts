@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type InvocationContext, workersPlatform } from "../../../runtimes/workers/mod.ts";
+import { type InvocationContext, workersPlatform } from "../../../runtimes/cloudflare/mod.ts";
 import { type PlatformHarness, platformApplies, platformCases, runPlatformCase } from "../platform_cases.ts";
 import { type CaseResult, PLATFORM_CELL } from "./cells.ts";
 

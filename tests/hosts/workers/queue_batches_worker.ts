@@ -1,6 +1,6 @@
 /** A Worker whose batch handlers call a service. A queue's name says how many requests each call makes. */
-import { createJobs, queue } from "../../../runtimes/app/workers.ts";
-import { createQueueHandler } from "../../../runtimes/workers/mod.ts";
+import { createJobs, queue } from "../../../runtimes/app/cloudflare.ts";
+import { createQueueHandler } from "../../../runtimes/cloudflare/mod.ts";
 
 let calls = 0;
 const REQUESTS = {

@@ -6,7 +6,7 @@ import { type EdgeBroker, edgeNats, edgeRedis } from "../../../bench/edge/broker
 import { bundle } from "../../../bench/edge/bundle.ts";
 import { Isolate } from "../../../bench/edge/isolate.ts";
 import { Scratch } from "../../../bench/support/servers.ts";
-import { Stage } from "../../../runtimes/app/workers/rehearsal/stage.ts";
+import { Stage } from "../../../runtimes/app/cloudflare/rehearsal/stage.ts";
 import { compiledFunctions, logFlags } from "./compiled.ts";
 
 setDefaultTimeout(120_000);

@@ -1,6 +1,6 @@
 /** An app whose steps and handlers leave a late request to the `waitUntil` of their context. */
 import { createJobs, queue } from "../../../runtimes/app/workers_nats.ts";
-import { createQueueHandler } from "../../../runtimes/workers/mod.ts";
+import { createQueueHandler } from "../../../runtimes/cloudflare/mod.ts";
 
 let contexts = 0;
 

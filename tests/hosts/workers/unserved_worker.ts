@@ -1,5 +1,5 @@
 /** An app that sends jobs to queues without handlers. It responds with the queues that it has warned of. */
-import { createJobs, queue } from "../../../runtimes/app/workers.ts";
+import { createJobs, queue } from "../../../runtimes/app/cloudflare.ts";
 
 const warned: unknown[] = [];
 const parents = queue("parents").handle((job) => job.invoke("child", queue("children"), 1));

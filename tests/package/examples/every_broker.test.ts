@@ -1,6 +1,6 @@
 // needs: redis, nats, postgres, rabbitmq
 /**
- * Runs the same worker file, unchanged, on every broker that the commands know. `runtimes/workers` has tests
+ * Runs the same worker file, unchanged, on every broker that the commands know. `runtimes/cloudflare` has tests
  * that run it in Durable Objects and on Cloudflare Queues.
  */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";

@@ -220,7 +220,7 @@ test.each(sized([], ["Node with Postgres"]))(
           name: "node",
           setup: (build) =>
             void build.onResolve({ filter: /^eddy\/workers$/ }, () => ({
-              path: join(ROOT, "runtimes/app/workers/elsewhere.ts"),
+              path: join(ROOT, "runtimes/app/cloudflare/elsewhere.ts"),
             })),
         },
         source,

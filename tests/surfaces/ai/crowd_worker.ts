@@ -1,5 +1,5 @@
 /** The chats of `crowd.ts` in an object on the free plan. */
-import { createJobs } from "../../../runtimes/app/workers.ts";
+import { createJobs } from "../../../runtimes/app/cloudflare.ts";
 import { OPTIONS, route } from "./crowd.ts";
 
 const jobs = createJobs(OPTIONS);

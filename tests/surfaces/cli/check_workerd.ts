@@ -1,4 +1,4 @@
-import { createWorkersHandler, DurableObjectBroker, queueObject } from "../../../runtimes/workers/mod.ts";
+import { createWorkersHandler, DurableObjectBroker, queueObject } from "../../../runtimes/cloudflare/mod.ts";
 import definition from "./check_worker.ts";
 
 interface Env {

@@ -58,7 +58,7 @@ test("every error code in the source is in tools/openapi/errors.ts, with its sta
   const files = readdirSync(join(ROOT, "src/http"), { recursive: true })
     .filter((name) => name.endsWith(".ts") && !/^(clients|dashboard)/.test(name))
     .map((name) => `src/http/${name}`);
-  files.push("runtimes/workers/http_api.ts", "runtimes/cli/commands/worker.ts");
+  files.push("runtimes/cloudflare/http_api.ts", "runtimes/cli/commands/worker.ts");
   const source = files.map((file) => readFileSync(join(ROOT, file), "utf8")).join("\n");
   const listed = Object.entries(ERRORS).map(([code, [status]]) => `${status} ${code}`);
   const refused = [...source.matchAll(/new Refusal\(\s*(\d{3}),\s*"([a-z-]+)"/g)].map(

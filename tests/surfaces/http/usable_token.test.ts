@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "bun:test";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
-import { createWorkersHandler } from "../../../runtimes/workers/compat/workers_handler.ts";
+import { createWorkersHandler } from "../../../runtimes/cloudflare/compat/workers_handler.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { createApp } from "../../../src/http/mod.ts";
 import { startGateway } from "../../../tools/gateway/gateway.ts";

@@ -5,7 +5,7 @@ import {
   consumerObject,
   createWorkersHandler,
   type ObjectNamespace,
-} from "../../../runtimes/workers/mod.ts";
+} from "../../../runtimes/cloudflare/mod.ts";
 import type { Platform } from "../../../src/mod.ts";
 import worker from "./worker.ts";
 

@@ -6,7 +6,7 @@ import {
   consumerObject,
   createWorkersHandler,
   type ObjectNamespace,
-} from "../../../runtimes/workers/mod.ts";
+} from "../../../runtimes/cloudflare/mod.ts";
 import worker from "./worker.ts";
 
 /** The bindings in `wrangler.toml`. */

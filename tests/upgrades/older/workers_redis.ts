@@ -7,7 +7,7 @@ import {
   consumerObject,
   type InvocationContext,
   type ObjectNamespace,
-} from "../../../runtimes/workers/mod.ts";
+} from "../../../runtimes/cloudflare/mod.ts";
 
 /** The bindings in `wrangler.toml`. */
 export interface Env {

@@ -15,7 +15,7 @@ async function deploy(root: string, folder: string, output: (text: string) => vo
   await Bun.write(
     entry,
     `import * as eddy from "${root}/src/mod.ts";
-    import * as workers from "${root}/runtimes/workers/mod.ts";
+    import * as workers from "${root}/runtimes/cloudflare/mod.ts";
     import { workerOf } from "${import.meta.dir}/objects_worker.ts";
     ${schedules ? `import * as schedules from "${schedules}"` : "const schedules = undefined"};
     ${ai ? `import * as ai from "${ai}"` : "const ai = undefined"};

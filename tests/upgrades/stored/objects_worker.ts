@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type * as Workers from "../../../runtimes/workers/mod.ts";
+import type * as Workers from "../../../runtimes/cloudflare/mod.ts";
 import { CaseQueue, type Version } from "./case_queue.ts";
 import { checkAll, storeAll } from "./scenario.ts";
 

@@ -5,7 +5,7 @@ import {
   DurableObjectBroker,
   type ObjectNamespace,
   queueObject,
-} from "../../../../runtimes/workers/mod.ts";
+} from "../../../../runtimes/cloudflare/mod.ts";
 import { definition, TOKEN } from "./story.ts";
 
 interface Env {

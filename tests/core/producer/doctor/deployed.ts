@@ -52,7 +52,7 @@ export async function expectHealthyWorker(
 /** Returns the file for an import. For Eddy it is the source, so that the test needs no build. */
 function sourceOf(specifier: string) {
   if (specifier === "eddy/workers") return `${ROOT}/runtimes/app/workers_mod.ts`;
-  if (specifier === "eddy/app") return `${ROOT}/runtimes/app/workers.ts`;
+  if (specifier === "eddy/app") return `${ROOT}/runtimes/app/cloudflare.ts`;
   if (!specifier.startsWith("eddy")) return Bun.resolveSync(specifier, ROOT);
   return `${specifier.replace("eddy", /adapters|runtimes/.test(specifier) ? ROOT : `${ROOT}/src`)}/mod.ts`;
 }

@@ -1,6 +1,6 @@
 import { Database } from "bun:sqlite";
 import { expect, test } from "bun:test";
-import { DurableObjectBroker } from "../../../../runtimes/workers/objects/queue/remote_broker.ts";
+import { DurableObjectBroker } from "../../../../runtimes/cloudflare/objects/queue/remote_broker.ts";
 import { isScratchName } from "../../../../src/diagnostics.ts";
 import { scratch } from "../../../surfaces/cli/process.ts";
 import { expectHealthy } from "./deployed.ts";

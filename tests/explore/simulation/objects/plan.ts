@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { WorkersPlan } from "../../../../runtimes/platform/workers/limits.ts";
+import type { WorkersPlan } from "../../../../runtimes/platform/cloudflare/limits.ts";
 import { Dice } from "../dice.ts";
 
 export const FIRST_OBJECT_SEED = 3_000_000;

@@ -5,14 +5,14 @@
  * @module
  */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { workersLimits } from "../../../../runtimes/platform/workers/limits.ts";
-import { requestMeter } from "../../../../runtimes/platform/workers/request_meter.ts";
-import { SimulatedPlatform } from "../../../../runtimes/simulated.ts";
 import {
   BrokerDrains,
   type BrokerDrainsOptions,
-} from "../../../../runtimes/workers/objects/broker_drains.ts";
-import type { ObjectContext } from "../../../../runtimes/workers/types.ts";
+} from "../../../../runtimes/cloudflare/objects/broker_drains.ts";
+import type { ObjectContext } from "../../../../runtimes/cloudflare/types.ts";
+import { workersLimits } from "../../../../runtimes/platform/cloudflare/limits.ts";
+import { requestMeter } from "../../../../runtimes/platform/cloudflare/request_meter.ts";
+import { SimulatedPlatform } from "../../../../runtimes/simulated.ts";
 import type { CancelTimer, FetchInterceptor, Platform } from "../../../../src/platform.ts";
 import type { AlarmFault, ObjectPlan } from "./plan.ts";
 

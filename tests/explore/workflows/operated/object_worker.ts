@@ -4,7 +4,7 @@ import {
   type ObjectNamespace,
   queueObject,
   workersPlatform,
-} from "../../../../runtimes/workers/mod.ts";
+} from "../../../../runtimes/cloudflare/mod.ts";
 import { workerOf } from "./app.ts";
 import { Crowd } from "./crowd.ts";
 import { type Story, storyOf } from "./story.ts";

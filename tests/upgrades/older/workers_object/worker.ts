@@ -10,7 +10,7 @@ import {
   DurableObjectBroker,
   type ObjectNamespace,
   queueObject,
-} from "../../../../runtimes/workers/mod.ts";
+} from "../../../../runtimes/cloudflare/mod.ts";
 import worker from "../worker.ts";
 
 /** The bindings in `wrangler.toml`. */

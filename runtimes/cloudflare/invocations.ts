@@ -1,0 +1,125 @@
+/**
+ * The Platform and the broker connection of each invocation. Workers do not allow invocations to share
+ * sockets.
+ *
+ * @module
+ */
+
+import type { Broker } from "../../src/broker.ts";
+import { defaultSettings } from "../../src/define/queue.ts";
+import { InvalidOptionError, isEddyError, messageOf } from "../../src/errors.ts";
+import { closeAfter } from "../../src/job/streams/close_after.ts";
+import type { LogSink } from "../../src/log.ts";
+import type { Platform, PlatformLimits } from "../../src/platform.ts";
+import { survey } from "../../src/worker/drain/survey.ts";
+import { consoleLog } from "../platform/cloudflare/console_log.ts";
+import { invocationCount } from "../platform/cloudflare/invocation_requests.ts";
+import type { WorkersPlan, WorkersTrigger } from "../platform/cloudflare/limits.ts";
+import { workersPlatform } from "../platform/cloudflare.ts";
+import { type DefinitionSource, definitionOf } from "./definition.ts";
+import type { InvocationContext } from "./types.ts";
+
+export interface InvocationOptions<Env> {
+  readonly definition: DefinitionSource<Env>;
+  /**
+   * Connects to the broker for one invocation, which closes it: `(env) => new RedisBroker({ url: env.…,
+   * token: env.… })`.
+   */
+  readonly broker: (env: Env, platform: Platform) => Broker | Promise<Broker>;
+  /** The account's plan. Default `"free"`. */
+  readonly plan?: WorkersPlan;
+  /** Replaces some limits of an invocation. */
+  readonly limits?: Partial<PlatformLimits>;
+  /** Receives log lines. Default: prints JSON to the console. */
+  readonly log?: LogSink;
+}
+
+/** Says where the variables of a Worker are. */
+export const WHERE_TO_SET =
+  "On your machine, the Worker's variables are in the file .dev.vars. After a deploy, set them with `npx wrangler secret put NAME`";
+
+/** Serves the invocations of one Worker. */
+export class Invocations<Env> {
+  readonly log: LogSink;
+  readonly #options: InvocationOptions<Env>;
+  #hasSchedules = false;
+  /** The queues whose schedules were added in this isolate. */
+  readonly #scheduled = new Set<string>();
+
+  constructor(options: InvocationOptions<Env>) {
+    this.log = options.log ?? consoleLog;
+    this.#options = options;
+  }
+
+  platform(ctx: InvocationContext, trigger: WorkersTrigger): Platform {
+    const { plan = "free", limits } = this.#options;
+    const count = invocationCount();
+    return Object.freeze({
+      ...workersPlatform({ ctx, trigger, plan, limits }),
+      invocationRequests: () => count.made,
+    });
+  }
+
+  /**
+   * Calls `work` with a connection, closes it, and returns the result.
+   *
+   * @throws {InvalidOptionError} if the broker's options cannot be used.
+   */
+  async withBroker<T>(env: Env, platform: Platform, work: (broker: Broker) => Promise<T>): Promise<T> {
+    const broker = await this.#connect(env, platform);
+    const count = invocationCount();
+    const others = count.made - broker.requests;
+    try {
+      return await closeAfter(broker, platform, () => work(broker));
+    } finally {
+      // The wrapper of `fetch` sees no sockets, and may be turned off.
+      count.made = Math.max(count.made, others + broker.requests);
+    }
+  }
+
+  async #connect(env: Env, platform: Platform): Promise<Broker> {
+    try {
+      return await this.#options.broker(env, platform);
+    } catch (error) {
+      if (!isEddyError(error) || error.code !== "invalid-option") throw error;
+      throw new InvalidOptionError(
+        `${error.message}${error.message.endsWith("?") ? "" : "."} ${WHERE_TO_SET}`,
+      );
+    }
+  }
+
+  /**
+   * Adds the worker's schedules with the first invocation in this isolate. A queue in a Durable Object would
+   * not run before somebody calls it. Never rejects: a failure is logged, and the next invocation goes on.
+   * Call it after the invocation's own work, because many queues can use up its requests.
+   */
+  async addSchedules(env: Env, platform: Platform, onAdded?: () => void): Promise<void> {
+    if (this.#hasSchedules) return;
+    this.#hasSchedules = true;
+    try {
+      const { schedules, queues } = definitionOf(this.#options.definition, env);
+      if (schedules === undefined) return;
+      await this.withBroker(env, platform, async (broker) => {
+        const context = { broker, platform, log: this.log };
+        const scheduled = queues.filter(({ handler }) => schedules.queues.includes(handler.queue.name));
+        // Isolates that live for one invocation must not all begin with the same queues.
+        scheduled.push(...scheduled.splice(0, Math.floor(platform.random() * scheduled.length)));
+        const outlooks = await survey({ ...context, schedules }, scheduled);
+        for (const [index, { handler, options }] of scheduled.entries()) {
+          const isSetUp = outlooks !== undefined && outlooks[index]?.kind !== "unknown";
+          if (isSetUp || this.#scheduled.has(handler.queue.name)) continue;
+          const queue = broker.queue(handler.queue.name, defaultSettings(handler.queue));
+          await queue.open();
+          await schedules.start(queue, context, options.settings.requestTimeoutMs);
+          this.#scheduled.add(handler.queue.name);
+          onAdded?.();
+        }
+      });
+    } catch (error) {
+      this.#hasSchedules = false;
+      this.log("error", "Could not add the schedules. The next invocation tries again", {
+        error: messageOf(error),
+      });
+    }
+  }
+}
