@@ -27,7 +27,7 @@ async function timeOf(store: Store, action: Action, count: number): Promise<numb
       Array.from({ length }, (_, n) => ({ body: n, key: n % 2 === 0 ? "ada" : `other-${n}` })),
     );
     buried += length;
-    while ((await jobs.counts(work)).failed < buried) await jobs.drain({ budget: { maxWaitMs: 0 } });
+    while ((await jobs.counts(work)).failed < buried) await jobs.drain({ budget: { maxWait: 0 } });
   }
   const from = performance.now();
   const { changed } = await jobs.bulk(action, { key: "ada" });

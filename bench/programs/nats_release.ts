@@ -31,7 +31,7 @@ async function measure({ root, jobs, concurrency, options, hasIds, work }: Setup
   const { NatsBroker } = await import(`${root}/adapters/nats/mod.ts`);
   await using version = await load(root, new NatsBroker({ url: server.url, ...options }));
   const { eddy, broker, platform } = version;
-  const queue = eddy.queue(crypto.randomUUID(), { dedupeWindowMs: 5_000 });
+  const queue = eddy.queue(crypto.randomUUID(), { dedupeWindow: 5_000 });
   const bodies = Array.from({ length: jobs }, (_, body) => ({ body, ...(hasIds && { id: `${body}` }) }));
   const startedAt = performance.now();
   await new eddy.Producer({ broker, platform }).enqueueMany(queue, bodies);

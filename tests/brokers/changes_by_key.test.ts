@@ -36,7 +36,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     const operator = appOn(() => wrapBroker(store.connect(), (one) => wrapQueue(one, () => ({}), around)));
     const drain = () =>
       until("no job is left", async () => {
-        await jobs.drain({ budget: { maxWaitMs: 0 } });
+        await jobs.drain({ budget: { maxWait: 0 } });
         const { ready, running } = await jobs.counts(work);
         return ready + running === 0;
       });
@@ -151,7 +151,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     );
     const error = await app.operator.bulk("cancel", ADA).catch((error) => [error.message, inFlight]);
     expect([error, calls]).toEqual([["Cut off", 0], 20]);
-    await app.jobs.drain({ budget: { maxWaitMs: 0 } });
+    await app.jobs.drain({ budget: { maxWait: 0 } });
     expect(await app.operator.bulk("cancel", ADA)).toEqual({ changed: 11, refused: [] });
     expect(await app.runAll()).toEqual([]);
   });

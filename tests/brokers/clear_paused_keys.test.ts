@@ -22,7 +22,7 @@ describe.each(Object.keys(STORES).filter((name) => name !== "memory"))("%s", (na
     const work = queue(`q${apps++}`).handle((job) => void ran.push(job.body));
     const jobs = createJobs({ queues: [work], broker: () => store.connect(), log() {} });
     const drainUntil = (isMet) =>
-      eventually(() => jobs.drain({ budget: { maxWaitMs: 0 } }).then(() => jobs.counts(work)), isMet);
+      eventually(() => jobs.drain({ budget: { maxWait: 0 } }).then(() => jobs.counts(work)), isMet);
     await jobs.pauseKey(work, "ada");
     await jobs.enqueueMany(
       work,
@@ -76,7 +76,7 @@ describe.each(Object.keys(STORES).filter((name) => name !== "memory"))("%s", (na
           await jobs.enqueue(work, "later", { key, delay: "1 hour" });
         }
         await eventually(
-          () => jobs.drain({ budget: { maxWaitMs: 0 } }).then(() => jobs.counts(work)),
+          () => jobs.drain({ budget: { maxWait: 0 } }).then(() => jobs.counts(work)),
           ({ ready, delayed }) => ready === 2 && delayed === 4,
         );
         if (paused) await jobs.pauseKey(work, paused);

@@ -37,7 +37,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
           const some = all.slice(from, from + 200);
           buried += some.length;
           await enqueueWhenIdsAreFree(jobs, work, some);
-          while ((await jobs.counts(work)).failed < buried) await jobs.drain({ budget: { maxWaitMs: 0 } });
+          while ((await jobs.counts(work)).failed < buried) await jobs.drain({ budget: { maxWait: 0 } });
         }
       },
       /** Acts through the route, whose pages have 50 jobs. */

@@ -47,7 +47,7 @@ describe.each(Object.keys(BROKERS))("%s", (name) => {
     const work = queue(`q${apps++}`).handle(handler, { backoff: () => 0, lease: "2m" });
     const jobs = createJobs({ broker: () => store.connect(), queues: [work], log() {} });
     const drainUntil = (what, isDone) =>
-      until(what, () => jobs.drain({ budget: { maxWaitMs: 0 } }).then(isDone));
+      until(what, () => jobs.drain({ budget: { maxWait: 0 } }).then(isDone));
     return { jobs, work, drainUntil, [Symbol.asyncDispose]: () => jobs.close() };
   }
 

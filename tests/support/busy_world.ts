@@ -66,7 +66,7 @@ export class BusyWorld extends World {
   drain(options, budget = {}, broker = this.broker) {
     const { platform, on } = this;
     const worker = createJobs({ log() {}, ...options }).worker();
-    const deps = { broker, platform, on, budget: { maxMs: 900_000, ...budget } };
+    const deps = { broker, platform, on, budget: { maxTime: 900_000, ...budget } };
     return platform.run(hostedDrain(worker, deps, { onStart: (poll) => (this.poke = poll) }));
   }
 }

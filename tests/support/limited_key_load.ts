@@ -67,7 +67,7 @@ export async function changeLimitUnderLoad(connect: () => Broker, rounds: number
         keys.add(job.key);
         ran.add(job.body);
       },
-      { concurrency: 24, leaseMs: 120_000, limits: { perKey: { running: LOW } } },
+      { concurrency: 24, lease: 120_000, limits: { perKey: { running: LOW } } },
     );
     return eddy.startWorker(eddy.defineWorker({ queues: [handler], log() {} }), { broker, platform });
   }

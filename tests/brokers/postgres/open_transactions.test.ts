@@ -217,7 +217,7 @@ test("a drain runs a group while a transaction enqueues another, and the id of i
   await sql.begin(async (tx) => {
     await group(producer.with(tx), "c");
     await producer.with(tx).enqueue(texts, "instead", { id: "a" });
-    await eddy.drain(worker, { ...runtime, budget: { maxWaitMs: 0 } });
+    await eddy.drain(worker, { ...runtime, budget: { maxWait: 0 } });
     expect(ran.splice(0)).toEqual(["a", "b", "after b"]);
   });
   await server.passMs(2_000);

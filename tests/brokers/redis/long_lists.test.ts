@@ -125,8 +125,7 @@ test.each([
       work,
       many(count, (body) => ({ body, key: key === "eve" && body % 40 === 0 ? "ada" : key })),
     );
-    while ((await other.counts(work)).failed < failed + count)
-      await other.drain({ budget: { maxWaitMs: 0 } });
+    while ((await other.counts(work)).failed < failed + count) await other.drain({ budget: { maxWait: 0 } });
   }
   expect(await jobs.bulk("redrive", { key: "ada" })).toEqual({ changed: 125, refused: [] });
   expect(await other.counts(work)).toMatchObject({ ready: 125, failed: 4_875 });

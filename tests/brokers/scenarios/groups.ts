@@ -64,7 +64,7 @@ export const GROUP_SCENARIOS: readonly Scenario[] = [
         async start(producer) {
           for (const id of ["withdrawn", "closed"]) {
             const whenDone = jobFor(auctions, null, { id });
-            const [bid] = await producer.enqueueMany(bids, [{ body: 1, delayMs: 3_600_000 }], {
+            const [bid] = await producer.enqueueMany(bids, [{ body: 1, delay: 3_600_000 }], {
               whenDone,
               onCancelled: "continue",
             });

@@ -18,7 +18,7 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
           if (refusedAt !== undefined) return record([job.body, job.attempt, Date.now() >= refusedAt + 300]);
           refusedAt = Date.now();
           await job.pauseKey({ for: "300ms" });
-          job.retry({ delayMs: 0, free: true });
+          job.retry({ delay: 0, free: true });
         },
         { maxAttempts: 1, limits: { perKey: { ordered: true } } },
       );

@@ -16,7 +16,7 @@ import { LARGE_SCENARIOS, WORKFLOW_SCENARIOS } from "./workflows.ts";
 
 const jobsOf = <T>(bodies: readonly T[]) => bodies.map((body) => ({ body }));
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n);
-const backoff = { baseMs: 20 };
+const backoff = { base: 20 };
 
 export const SCENARIOS: readonly Scenario[] = [
   {
@@ -27,7 +27,7 @@ export const SCENARIOS: readonly Scenario[] = [
         (job) => {
           record(job.attempt);
           if (job.attempt === 1) throw new Error("down");
-          if (job.attempt === 2) job.retry({ delayMs: 50 });
+          if (job.attempt === 2) job.retry({ delay: 50 });
         },
         { backoff },
       );
@@ -43,7 +43,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const handler = polls.handle(
         (job) => {
           record(job.attempt);
-          if (delays.length > 0) job.retry({ delayMs: delays.shift(), free: true });
+          if (delays.length > 0) job.retry({ delay: delays.shift(), free: true });
         },
         { maxAttempts: 1 },
       );
@@ -114,7 +114,7 @@ export const SCENARIOS: readonly Scenario[] = [
       });
       const start: App["start"] = (producer) =>
         producer.enqueueMany(reminders, [
-          { body: "later", delayMs: 300 },
+          { body: "later", delay: 300 },
           { body: "normal" },
           { body: "high", priority: "high" },
         ]);
@@ -223,7 +223,7 @@ export const SCENARIOS: readonly Scenario[] = [
                 key: "ada",
                 priority: "low",
                 headers: { shop: "7" },
-                delayMs: 50,
+                delay: 50,
               });
               if (job.attempt === 1) throw new Error("down");
             },
@@ -284,7 +284,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const handler = sales.handle(async (job) => {
         record(job.body);
         if (job.body === "body") await job.enqueue(invoices, "");
-        if (job.body === "option") await job.enqueue(invoices, "x", { delayMs: 1.5 });
+        if (job.body === "option") await job.enqueue(invoices, "x", { delay: 1.5 });
         if (job.body === "size") await job.enqueue(invoices, "x".repeat(300_000));
         if (job.body === "step") await job.step("render", () => "x".repeat(300_000));
       });
@@ -308,7 +308,7 @@ export const SCENARIOS: readonly Scenario[] = [
       return {
         queues: [trials.handle((job) => record(job.id))],
         start: async (producer) => {
-          for (const id of ["ada", "bob"]) await producer.enqueue(trials, null, { id, delayMs: 500_000 });
+          for (const id of ["ada", "bob"]) await producer.enqueue(trials, null, { id, delay: 500_000 });
           record(await producer.cancel(trials, "ada"));
           await producer.runNow(trials, "bob");
         },
@@ -330,7 +330,7 @@ export const SCENARIOS: readonly Scenario[] = [
               await new Promise((resolve) => job.signal.addEventListener("abort", resolve));
               record(job.signal.reason.name);
             },
-            { leaseMs: 9_000 },
+            { lease: 9_000 },
           ),
           previews.handle(() => record("preview")),
         ],

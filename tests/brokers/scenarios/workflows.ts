@@ -175,7 +175,7 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
         (job) => {
           throw Object.assign(new Error("refused"), { status: 500 + job.attempt });
         },
-        { maxAttempts: 2, backoff: { baseMs: 20 }, onFailure: alerts },
+        { maxAttempts: 2, backoff: { base: 20 }, onFailure: alerts },
       );
       return {
         queues: [

@@ -176,7 +176,7 @@ describe.each(Object.entries(BROKERS))("on %s", (_, connect) => {
     await reaches(jobs, work, "held");
     resolve(await edit("Hel"));
     await until("the second is due", async () => (await jobs.counts(work)).ready === 1);
-    await jobs.drain({ budget: { maxWaitMs: 0 } });
+    await jobs.drain({ budget: { maxWait: 0 } });
     expect((await edit("Hello")).duplicate).toBe(false);
     await until("an edit is saved", () => saved.length > 0);
     expect(saved).toEqual(["Hello"]);

@@ -51,7 +51,7 @@ test.each([0, 5000])(
   async (delayMs) => {
     await put(queue, "kept");
     const fail = () => {
-      enqueueSync(storage, declare("jobs"), {}, { delayMs });
+      enqueueSync(storage, declare("jobs"), {}, { delay: delayMs });
       throw new Error("Sold out");
     };
     expect(() => storage.transactionSync(fail)).toThrow("Sold out");

@@ -15,7 +15,7 @@ const newBroker = () => new MemoryBroker({ now: () => Date.now() });
 
 function appOf(queues, options = {}, broker = newBroker()) {
   const jobs = createJobs({ queues, broker: () => broker.connect(), log() {}, ...options });
-  const drain = () => jobs.drain({ budget: { maxWaitMs: 0 } });
+  const drain = () => jobs.drain({ budget: { maxWait: 0 } });
   return { jobs, broker, drain, [Symbol.asyncDispose]: () => jobs.close() };
 }
 

@@ -23,7 +23,7 @@ const OPTIONS = {
   renew: true,
   settings: SETTINGS,
 };
-const TIMES = { graceMs: 0, abortWaitMs: 100, settleWaitMs: 100 };
+const TIMES = { grace: 0, abortWaitMs: 100, settleWaitMs: 100 };
 
 /** Returns a loop with a queue of jobs that each take `jobMs`. With `limits`, it is a drain's. */
 async function loopWith(count, jobMs, limits?) {

@@ -23,7 +23,7 @@ describe("a drain of 50 s", () => {
       queue("videos").handle(world.takes(5_000)),
     ];
     for (const videos of [9, 18, 27]) {
-      const { jobs, acked } = await world.drain({ queues }, { maxMs: 50_000 });
+      const { jobs, acked } = await world.drain({ queues }, { maxTime: 50_000 });
       expect([startsOf(world, "videos").length, acked]).toEqual([videos, jobs]);
     }
   });
@@ -41,7 +41,7 @@ describe("a drain of 50 s", () => {
         concurrency,
       });
       for (const extremeMs of [25_000, 0, 0]) {
-        const { jobs, acked } = await world.drain({ queues: [work] }, { maxMs: 50_000 });
+        const { jobs, acked } = await world.drain({ queues: [work] }, { maxTime: 50_000 });
         expect(acked).toBe(jobs);
         expect(acked).toBeGreaterThan((0.85 * (48_000 * concurrency - extremeMs)) / ms);
       }
@@ -63,18 +63,18 @@ test.each(["bounded", "lasting"])(
       queue("mails").handle(() => (hasLong = true)),
       queue("long").handle(world.takes(100_000)),
     ];
-    await world.drain({ queues }, { maxWaitMs: 0 });
+    await world.drain({ queues }, { maxWait: 0 });
     expect(startsOf(world, "mails")[1]).toBeWithin(20_000, 21_000);
   },
 );
 
 describe("a lasting drain", () => {
-  const drain = (world, options) => world.drain(options, { maxWaitMs: 0 });
+  const drain = (world, options) => world.drain(options, { maxWait: 0 });
   const everyTenSeconds = (handler) => schedules(every("tick", "10s", handler, "tick"));
   /** The link has no records, so schedules need the broker behind it. */
   const drainScheduled = (world, work) => {
     const broker = Object.defineProperty(world.broker.engine, "requests", { value: 1 });
-    return world.drain({ queues: [work], schedules: everyTenSeconds(work) }, { maxWaitMs: 0 }, broker);
+    return world.drain({ queues: [work], schedules: everyTenSeconds(work) }, { maxWait: 0 }, broker);
   };
   async function busyFor(world, seconds) {
     await world.add(seconds, {}, "busy");

@@ -168,7 +168,7 @@ describe("a drain with an ample budget", () => {
     for (const world of [ofWorker, ofDrain]) await world.addUneven(1_500, ms);
     await ofWorker.startDefinition(ofWorker.worker);
     await ofWorker.untilEmpty();
-    await drained(ofDrain, ofDrain.worker, { budget: { maxMs: 50_000, maxRequests: 1_000 } });
+    await drained(ofDrain, ofDrain.worker, { budget: { maxTime: 50_000, maxRequests: 1_000 } });
     expect(ofDrain.busyShareFrom(500)).toBeGreaterThan(ofWorker.busyShareFrom(500) - 0.05);
   });
 
@@ -235,7 +235,7 @@ describe("a drain with an ample budget", () => {
     expect(await drained(world, world.worker)).toMatchObject({ acked: 300, released: 0 });
   });
 
-  test.each([{ maxMs: 3_000 }, { maxRequests: 110 }, { maxJobs: 300 }])(
+  test.each([{ maxTime: 3_000 }, { maxRequests: 110 }, { maxJobs: 300 }])(
     "stops claiming ahead before %j runs out",
     async (budget) => {
       const world = new DistantQueue(2);

@@ -115,7 +115,7 @@ test("a rate that is never reached costs a free cron no jobs", async () => {
   const world = new BusyWorld();
   let calls = 0;
   const work = [100, () => world.call("mail", 500 + ((calls++ * 379) % 1_000)), rate(100)];
-  const { acked } = await drain(world, { work }, { maxRequests: 50, maxMs: 50_000 });
+  const { acked } = await drain(world, { work }, { maxRequests: 50, maxTime: 50_000 });
   expect(acked).toBeGreaterThan(0.9 * 32);
 });
 

@@ -72,7 +72,7 @@ describe("a drain on a broker that fails", () => {
       await (await world.engineQueue()).claim({ leaseId: "another", max: 4, waitMs: 0 });
       await (await world.engineQueue()).abandon?.(["another"]);
     });
-    const options = { prefetch: 4, leaseMs: 300, requestTimeoutMs: 61, settleWithinMs: 100 };
+    const options = { prefetch: 4, lease: 300, requestTimeoutMs: 61, settleWithinMs: 100 };
     const report = await drained(
       world,
       define(() => {}, options),
@@ -128,7 +128,7 @@ describe("any drain", () => {
           prefetch: fc.oneof(fc.constant("auto" as const), fc.integer({ min: 1, max: 20 })),
           roundTripMs: fc.integer({ min: 0, max: 30 }),
           exchange: fc.boolean(),
-          maxMs: fc.option(fc.integer({ min: 200, max: 3_000 }), { nil: undefined }),
+          maxTime: fc.option(fc.integer({ min: 200, max: 3_000 }), { nil: undefined }),
           maxRequests: fc.option(fc.integer({ min: 6, max: 60 }), { nil: undefined }),
           maxJobs: fc.option(fc.integer({ min: 1, max: 100 }), { nil: undefined }),
         }),

@@ -58,14 +58,14 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     const ids = await world.add(250 * concurrency);
     const ms = new Map(ids.map((id, number) => [id, TIMES[times](number, random)]));
     const work = queue("work").handle(({ id }) => world.platform.sleep(ms.get(id)), { concurrency });
-    const { ended, cutShort } = await crons(world, [work], { maxMs: 50_000 }, 8);
+    const { ended, cutShort } = await crons(world, [work], { maxTime: 50_000 }, 8);
     console.log(`${times}, ${concurrency} slots: ${ended} ended, ${cutShort} cut off`);
     expect(cutShort).toBeLessThanOrEqual(ended / 100);
     expect(ended).toBeGreaterThanOrEqual(0.85 * endedBefore);
   });
 
   test.each([
-    ["time", { maxMs: 50_000 }, (world, _, cost) => world.platform.sleep(1_000 * cost)],
+    ["time", { maxTime: 50_000 }, (world, _, cost) => world.platform.sleep(1_000 * cost)],
     ["requests", { maxRequests: 50 }, (_, job, cost) => call(job, cost)],
   ])("one job that takes nearly all %s hardly slows the next drains", async (_, budget, spend) => {
     const endedAfter = async (firstCost) => {
@@ -145,7 +145,7 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     const world = newWorld(broker);
     await world.add(900);
     const work = queue("work").handleBatch(() => world.platform.sleep(15_000), { batchSize: 50 });
-    expect((await crons(world, [work], { maxMs: 50_000 }, 10)).reports.at(-1).acked).toBeGreaterThanOrEqual(
+    expect((await crons(world, [work], { maxTime: 50_000 }, 10)).reports.at(-1).acked).toBeGreaterThanOrEqual(
       50,
     );
   });
@@ -173,7 +173,7 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     const slow = (job) => call(job, 1).then(() => world.platform.sleep(30_000));
     const queues = [..."abcde"].map((name) => queue(name).handle(slow));
     for (const name of "abcde") await world.add(5, {}, name);
-    const { ended, cutShort } = await crons(world, queues, { maxMs: 50_000, maxRequests: 50 }, 3);
+    const { ended, cutShort } = await crons(world, queues, { maxTime: 50_000, maxRequests: 50 }, 3);
     expect([ended, cutShort]).toEqual([15, 0]);
   });
 
@@ -182,7 +182,7 @@ describe.each(BROKERS)("on a broker %s", (_, broker) => {
     await world.add(1);
     world.broker.fault = ({ at }) => (at < 3_000 ? "lost" : undefined);
     const work = queue("work").handle(inFirstAttempt(world.takes(21_000)), SPARE_ATTEMPT);
-    expect((await crons(world, [work], { maxMs: 25_000 }, 2)).ended).toBe(1);
+    expect((await crons(world, [work], { maxTime: 25_000 }, 2)).ended).toBe(1);
   });
 
   test("costly jobs get their turn beside a backlog of cheap ones, also in new processes", async () => {
@@ -245,7 +245,7 @@ function ofWorker(trigger) {
 
 describe("a drain that cuts jobs short", () => {
   test.each([
-    ["budget.maxTime, which is 5000 ms", { maxMs: 5_000 }, (world) => world.platform.sleep(9_000)],
+    ["budget.maxTime, which is 5000 ms", { maxTime: 5_000 }, (world) => world.platform.sleep(9_000)],
     ["budget.maxRequests, which is 50", { maxRequests: 50 }, (_, job) => call(job, 30)],
   ])("warns once, and names %s", async (setting, budget, spend) => {
     const world = newWorld();
@@ -273,7 +273,7 @@ describe("a drain that cuts jobs short", () => {
     const work = queue("work").workflow(async (run) => {
       for (const name of "abc") await run.step(name, () => world.platform.sleep(3_000));
     });
-    expect(await crons(world, [work], { maxMs: 5_000 }, 3)).toMatchObject({
+    expect(await crons(world, [work], { maxTime: 5_000 }, 3)).toMatchObject({
       ended: 1,
       cutShort: 2,
       warnings: [],

@@ -97,7 +97,7 @@ describe("an idle worker with a watch", () => {
 
   test("also sends few requests if its claims wait at the broker", async () => {
     const world = new World({ waits: true });
-    const worker = await world.start(() => {}, { leaseMs: 60_000 });
+    const worker = await world.start(() => {}, { lease: 60_000 });
     await world.platform.pass(120_000);
     expect(world.broker.count("claim")).toBeLessThanOrEqual(7);
     await world.platform.run(worker.stop());
@@ -238,7 +238,7 @@ describe("a busy worker", () => {
   test("does not poll while its slots are full", async () => {
     const world = new World({ lacks: ["wake"] });
     await world.add(1);
-    const worker = await world.start(world.takes(60_000), { prefetch: 16, leaseMs: 600_000 });
+    const worker = await world.start(world.takes(60_000), { prefetch: 16, lease: 600_000 });
     await world.platform.pass(50_000);
     expect(world.broker.claims.length).toBeLessThanOrEqual(2);
     await world.untilEmpty();

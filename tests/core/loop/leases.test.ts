@@ -34,7 +34,7 @@ describe("a lease that is renewed", () => {
   test("is held for as long as its jobs run", async () => {
     const world = new World();
     await world.add(1);
-    const worker = await world.start(world.takes(10_000), { leaseMs: 3_000 });
+    const worker = await world.start(world.takes(10_000), { lease: 3_000 });
     await world.untilEmpty();
     expect(world.told("started").length).toBe(1);
     expect(world.told("settled").map((one) => one.verdict)).toEqual(["ack"]);
@@ -47,7 +47,7 @@ describe("a lease that is renewed", () => {
     const world = new World({ roundTripMs: 5 });
     await world.add(8);
     const ran: string[] = [];
-    const worker = await world.start(world.takes(5_000, ran), { leaseMs: 1_000, prefetch: 4 });
+    const worker = await world.start(world.takes(5_000, ran), { lease: 1_000, prefetch: 4 });
     await world.untilEmpty();
     await world.platform.run(worker.stop());
     expect(ran.length).toBe(8);
@@ -70,7 +70,7 @@ describe("a lease that is renewed", () => {
         lostAt = world.platform.now();
         throw reason;
       },
-      { leaseMs: 1_000 },
+      { lease: 1_000 },
     );
     await world.until(() => lostAt > 0);
     const claim = world.broker.claims.find((one) => one.answeredAt !== undefined);
@@ -95,7 +95,7 @@ describe("a lease that is renewed", () => {
         lostAt = world.platform.now();
         throw reason;
       },
-      { leaseMs: 1_000 },
+      { lease: 1_000 },
     );
     await world.until(() => lostAt > 0);
     expect(lostAt - (world.broker.of("renew")[0]?.at ?? 0)).toBe(950);
@@ -112,7 +112,7 @@ describe("a lease that is renewed", () => {
         nth += 1;
         await world.platform.sleep(nth === 1 ? 20_000 : 50);
       },
-      { concurrency: 2, prefetch: 4, leaseMs: 3_000 },
+      { concurrency: 2, prefetch: 4, lease: 3_000 },
     );
     await world.until(() => world.told("finished").some((one) => one.ranMs > 10_000));
     expect(world.told("lost").length).toBe(0);
@@ -125,7 +125,7 @@ describe("a lease that is renewed", () => {
   test("is not renewed by the request that settles its last job", async () => {
     const world = new World();
     await world.add(8);
-    const worker = await world.start(world.takes(800), { prefetch: 1, leaseMs: 3_000 });
+    const worker = await world.start(world.takes(800), { prefetch: 1, lease: 3_000 });
     await world.untilEmpty();
     await world.platform.run(worker.stop());
     // The lease has a single job, and is old enough to be renewed when its verdict is sent.
@@ -149,7 +149,7 @@ describe("a lease that is renewed", () => {
     const worker = await world.start(world.takes(5_000), {
       concurrency: 4,
       prefetch: 1,
-      leaseMs: 3_000,
+      lease: 3_000,
       claimAhead: false,
     });
     for (let i = 0; i < 4; i += 1) {
@@ -169,7 +169,7 @@ describe("a failed renewal", () => {
     const world = new World();
     await world.add(1);
     world.broker.fault = (asked) => (asked.verb === "renew" && asked.nth < 3 ? "lost" : undefined);
-    const worker = await world.start(world.takes(20_000), { leaseMs: 15_000 });
+    const worker = await world.start(world.takes(20_000), { lease: 15_000 });
     await world.untilEmpty();
     expect(world.broker.of("renew").map((one) => one.at)).toEqual([
       5_000, 6_000, 7_000, 8_000, 13_000, 18_000,
@@ -185,7 +185,7 @@ describe("a failed renewal", () => {
     const world = new World();
     await world.add(1);
     world.broker.fault = (asked) => (asked.verb === "renew" && asked.nth % 2 === 0 ? "replyLost" : undefined);
-    const worker = await world.start(world.takes(20_000), { leaseMs: 3_000 });
+    const worker = await world.start(world.takes(20_000), { lease: 3_000 });
     await world.untilEmpty();
     expect(world.told("started").length).toBe(1);
     await world.platform.run(worker.stop());
@@ -195,7 +195,7 @@ describe("a failed renewal", () => {
     const world = new World();
     await world.add(1);
     world.broker.fault = (asked) => (asked.verb === "renew" && asked.nth === 0 ? "throws" : undefined);
-    const worker = await world.start(world.takes(5_000), { leaseMs: 3_000 });
+    const worker = await world.start(world.takes(5_000), { lease: 3_000 });
     await world.untilEmpty();
     expect(world.told("started").length).toBe(1);
     expect(world.told("brokerError").length).toBe(1);
@@ -207,7 +207,7 @@ describe("renewals and other events", () => {
   test("they continue during a stop until the last handler has ended", async () => {
     const world = new World();
     await world.add(1);
-    const worker = await world.start(world.takes(9_000), { leaseMs: 1_500 }, { graceMs: 20_000 });
+    const worker = await world.start(world.takes(9_000), { lease: 1_500 }, { grace: 20_000 });
     await world.platform.pass(100);
     await world.platform.run(worker.stop());
     expect(worker.stats()[0]).toMatchObject({ acked: 1, lost: 0 });
@@ -219,7 +219,7 @@ describe("renewals and other events", () => {
       const world = new World({ lacks });
       await world.add(1);
       world.broker.fault = (asked) => (asked.verb === "renew" ? { delayMs: 50, replyMs: 50 } : undefined);
-      const worker = await world.start(world.takes(1_020), { leaseMs: 3_000 });
+      const worker = await world.start(world.takes(1_020), { lease: 3_000 });
       await world.untilEmpty();
       const renewal = world.broker.of("renew")[0];
       const settle = world.broker.log.find((asked) => asked.settle.length > 0);
@@ -234,7 +234,7 @@ describe("renewals and other events", () => {
     const world = new World({ lacks: ["exchange"] });
     await world.add(1);
     world.broker.fault = (asked) => (asked.verb === "renew" ? { delayMs: 50, replyMs: 50 } : undefined);
-    const worker = await world.start(world.takes(1_020), { leaseMs: 3_000, safetyPollMs: 1_000_000 });
+    const worker = await world.start(world.takes(1_020), { lease: 3_000, safetyPollMs: 1_000_000 });
     await world.platform.pass(500);
     await (await world.engineQueue()).abandon?.([world.told("claimed")[0]?.leaseId as string]);
     await world.platform.pass(1_000);
@@ -246,7 +246,7 @@ describe("renewals and other events", () => {
   test("waiting at the broker does not use up the lease of the jobs that a claim returns", async () => {
     const world = new World({ waits: true });
     const ran: string[] = [];
-    const worker = await world.start(world.takes(10, ran), { leaseMs: 3_000 });
+    const worker = await world.start(world.takes(10, ran), { lease: 3_000 });
     // Each job comes at another moment of the claim's wait.
     for (let i = 0; i < 16; i += 1) {
       await world.platform.pass([173, 1_501, 2_951, 7_003][i % 4] as number);

@@ -8,7 +8,7 @@ import { eventually } from "../../support/eventually.ts";
 
 const scratch = scratchJobs();
 const log = () => {};
-const mails = queue<number>("mails").handle((job) => job.body, { keepDone: { forMs: 60_000 } });
+const mails = queue<number>("mails").handle((job) => job.body, { keepDone: { for: 60_000 } });
 const file = (name: string) => `sqlite:${scratch.folder}/${name}.sqlite`;
 const files = (...names: string[]) => Object.fromEntries(names.map((name) => [name, file(name)]));
 /** Each key is the name of its partition. */
@@ -183,7 +183,7 @@ describe("a drain", () => {
     );
     const jobs = app(files("a", "b"), { queues: [slow] });
     for (const one of jobs.partitions) await one.enqueue(slow, 1);
-    const first = await jobs.drain({ budget: { maxMs: 1_500, maxJobs: 10 } });
+    const first = await jobs.drain({ budget: { maxTime: 1_500, maxJobs: 10 } });
     expect(first).toMatchObject({ dead: 0, retried: 0, stopped: "time" });
   });
 });

@@ -3,7 +3,7 @@ import { queue } from "../../../src/mod.ts";
 
 export function shop() {
   const changes = new Map<string, number[]>();
-  const kept = { keepDone: { forMs: 600_000 }, concurrency: 20 };
+  const kept = { keepDone: { for: 600_000 }, concurrency: 20 };
   const edits = queue<{ customer: string; n: number }>("edits").handle(
     ({ body: { customer, n } }) => void changes.set(customer, [...(changes.get(customer) ?? []), n]),
     { concurrency: 20, limits: { perKey: { ordered: true } } },

@@ -68,7 +68,7 @@ describe("an enqueue", () => {
 
   test("calculates delays with the broker's clock", async () => {
     const { world, producer } = setUp();
-    await producer.enqueue(work, 1, { delayMs: 5_000 });
+    await producer.enqueue(work, 1, { delay: 5_000 });
     expect(await world.sizes()).toMatchObject({ ready: 0, delayed: 1 });
     await world.platform.pass(5_000);
     expect(await world.sizes()).toMatchObject({ ready: 1, delayed: 0 });
@@ -96,8 +96,8 @@ describe("an enqueue", () => {
 describe("an id chosen by the caller", () => {
   test("keeps out a second job until the first has ended and the dedupe window is over", async () => {
     const { world, producer } = setUp();
-    const windowed = queue<unknown>("work", { dedupeWindowMs: 1_000 });
-    expect((await producer.enqueue(windowed, 1, { id: "x", delayMs: 60_000 })).duplicate).toBe(false);
+    const windowed = queue<unknown>("work", { dedupeWindow: 1_000 });
+    expect((await producer.enqueue(windowed, 1, { id: "x", delay: 60_000 })).duplicate).toBe(false);
     await world.platform.pass(50_000);
     expect((await producer.enqueue(windowed, 2, { id: "x" })).duplicate).toBe(true);
     const worker = await world.start(() => {});
@@ -111,16 +111,16 @@ describe("an id chosen by the caller", () => {
 
   test("is rejected if the delay is longer than the broker remembers ids", async () => {
     const { world, producer } = setUp({ lacks: ["lastingIds", "commit"] });
-    const reminders = queue<unknown>("reminders", { dedupeWindowMs: 60_000 });
-    const late = producer.enqueueMany(reminders, [{ body: 1 }, { body: 2, id: "x", delayMs: 60_001 }]);
+    const reminders = queue<unknown>("reminders", { dedupeWindow: 60_000 });
+    const late = producer.enqueueMany(reminders, [{ body: 1 }, { body: 2, id: "x", delay: 60_001 }]);
     const error = await failure(late);
     expect(error).toBeInstanceOf(TypeError);
     expect(error.message).toBe(
       "Invalid delay of 60001 ms for job 1 of queue reminders: the faulty broker forgets the job's id after 60000 ms. Shorten the delay, raise the queue's dedupeWindow, or leave out the id",
     );
     await producer.enqueueMany(reminders, [
-      { body: 1, delayMs: 60_001 },
-      { body: 2, id: "x", delayMs: 60_000 },
+      { body: 1, delay: 60_001 },
+      { body: 2, id: "x", delay: 60_000 },
     ]);
     expect(await world.sizes("reminders")).toMatchObject({ delayed: 2 });
   });
@@ -133,7 +133,7 @@ describe("an id chosen by the caller", () => {
     await producer.enqueue(chain, 1, { id: "sync" });
     await producer.enqueue(chain, 1, { id: "sync" });
     expect(lines).toEqual([]);
-    const next = () => producer.enqueue(chain, 2, { id: "sync", delayMs: 1_000 });
+    const next = () => producer.enqueue(chain, 2, { id: "sync", delay: 1_000 });
     const worker = await world.start(next, {}, { log }, "chain");
     await world.untilEmpty("chain");
     await worker.stop();
@@ -448,7 +448,7 @@ describe("an invalid job", () => {
 });
 
 describe("a broker without some capabilities", () => {
-  const sent = { delayMs: 5, priority: "high", id: "mine" } as const;
+  const sent = { delay: 5, priority: "high", id: "mine" } as const;
   for (const [capability, field, others] of [
     ["delay", "delayMs", { delayMs: 0, priority: "high", id: "mine" }],
     ["priority", "priority", { delayMs: 5, priority: "normal", id: "mine" }],

@@ -21,7 +21,7 @@ function deployment() {
     setSystemTime(NOON + minute * MINUTE);
     const jobs = createJobs({ broker: () => broker, queues: [work], schedules: declare(), log() {} });
     setSystemTime(NOON + (minute + lateMinutes) * MINUTE);
-    await jobs.drain({ budget: { maxWaitMs: 0 } });
+    await jobs.drain({ budget: { maxWait: 0 } });
     return jobs;
   }
   return { due, hourly, coldStart };
@@ -88,7 +88,7 @@ test("each set at run time starts its schedule again", async () => {
   for (const minute of [5, 10]) {
     const jobs = await coldStart(minute, () => schedules());
     await jobs.schedules.set(hourly(new Date()));
-    await jobs.drain({ budget: { maxWaitMs: 0 } });
+    await jobs.drain({ budget: { maxWait: 0 } });
   }
   expect(due).toEqual([5, 10]);
 });

@@ -25,7 +25,7 @@ test.each([
     schedules: [every("sync", interval, work, null, options)],
     log: (level, message, fields) => void (level === "warn" && warnings.push([message, fields])),
   });
-  const drain = () => jobs.drain({ budget: { maxWaitMs: 0 } });
+  const drain = () => jobs.drain({ budget: { maxWait: 0 } });
   await drain();
   setSystemTime(NOON + seconds * 1_000);
   expect((await drain()).acked).toBe(count);

@@ -60,7 +60,7 @@ test.each(KINDS)(
 );
 
 /** Starts a drain of ten seconds each minute. */
-async function crons(world, handler, minutes, budget = { maxMs: 10_000 }) {
+async function crons(world, handler, minutes, budget = { maxTime: 10_000 }) {
   const worker = workerOf(handler);
   for (let minute = 0; minute < minutes; minute++) {
     const startedAt = world.platform.now();

@@ -32,7 +32,7 @@ async function advice(kind, options, minutes = [6, 7, 8]) {
     const { diagnosis } = (await (await api.request("http://localhost/v1/queues")).json()).queues[0];
     return diagnosis?.fix.match(/objects: {.*}/)?.[0] ?? diagnosis?.cause;
   });
-  await world.drain({ queues }, { maxMs: (minutes.at(-1) + 3) * MINUTE }, broker);
+  await world.drain({ queues }, { maxTime: (minutes.at(-1) + 3) * MINUTE }, broker);
   return await Promise.all(asked);
 }
 

@@ -194,7 +194,7 @@ describe("a handler that fails", () => {
 
   test("with a PermanentError after job.retry(): its job is a dead letter at once", async () => {
     const { verdicts, dead } = await run((job) => {
-      job.retry({ delayMs: 60_000 });
+      job.retry({ delay: 60_000 });
       throw new PermanentError("the receiver refuses it");
     });
     expect(verdicts).toEqual(["dead"]);
@@ -220,7 +220,7 @@ describe("a handler that fails", () => {
       () => {
         throw new Error("no");
       },
-      { maxAttempts: 8, backoff: { baseMs: 1_000, maxMs: 5_000 } },
+      { maxAttempts: 8, backoff: { base: 1_000, max: 5_000 } },
     );
     await world.untilEmpty();
     await world.platform.run(worker.stop());
@@ -283,7 +283,7 @@ describe("a handler that succeeds", () => {
 
 describe("job.retry and job.deadLetter", () => {
   test("retry: uses an attempt, has the given delay, and makes a dead letter of the last attempt", async () => {
-    const { verdicts, dead, world } = await run((job) => job.retry({ delayMs: 5_000, reason: "not yet" }), {
+    const { verdicts, dead, world } = await run((job) => job.retry({ delay: 5_000, reason: "not yet" }), {
       maxAttempts: 2,
     });
     expect(verdicts).toEqual(["retry", "dead"]);
@@ -311,7 +311,7 @@ describe("job.retry and job.deadLetter", () => {
 
   test("retry: an invalid delay throws, so the handler fails", async () => {
     for (const delayMs of [-Infinity, 1.5, Number.NaN, "5" as unknown as number]) {
-      const { dead } = await run((job) => job.retry({ delayMs }), { maxAttempts: 1 });
+      const { dead } = await run((job) => job.retry({ delay: delayMs }), { maxAttempts: 1 });
       expect(dead[0]).toContain("RangeError: Cannot retry job");
       expect(dead[0]).toContain("give whole milliseconds from 0 on");
     }
@@ -331,8 +331,8 @@ describe("job.retry and job.deadLetter", () => {
     const world = new World();
     await world.add(1);
     const worker = await world.start((job) => {
-      if (job.attempt === 1) job.retry({ delayMs: 0 });
-      if (job.attempt === 2) job.retry({ delayMs: 0, reason: "not yet" });
+      if (job.attempt === 1) job.retry({ delay: 0 });
+      if (job.attempt === 2) job.retry({ delay: 0, reason: "not yet" });
       if (job.attempt === 3) throw new Error("no");
     });
     await world.untilEmpty();

@@ -138,7 +138,7 @@ describe.each([
 
     const rest = { schedules: schedules(every("tick", "1s", mails, "tick")) };
     const options = { broker, queues: [mails.handle(handler, { limits: { running: 3 } })], ...rest };
-    const once = (jobs: Jobs) => jobs.drain({ budget: { maxWaitMs: 0 } });
+    const once = (jobs: Jobs) => jobs.drain({ budget: { maxWait: 0 } });
     await until("the schedule has run twice", () => cold(options, once).then(() => ticks >= 2));
   });
 });

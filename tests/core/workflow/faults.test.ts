@@ -116,7 +116,7 @@ test("an error in the engine blocks the run, which is not delivered again at onc
 });
 
 test("a cancel aborts a step at once, also while a unique job waits for that step's end", async () => {
-  const mails = queue("mails", { dedupeWindowMs: 1_000 });
+  const mails = queue("mails", { dedupeWindow: 1_000 });
   const one = await app("worker", async (run, { io }) => {
     const slow = run.step("slow", ({ signal }) => io(500_000, signal));
     await run.sleep("nap", 10);

@@ -31,7 +31,7 @@ test(`of ${ELEMENTS} elements of another producer none is lost, though workers a
     env: { EDDY_BROKER_TOKEN: "test-token" },
     directory,
   };
-  const fleet = new Fleet(place, "emails", { concurrency: 16, leaseMs: 2_000, maxAttempts: 1_000 }, 0);
+  const fleet = new Fleet(place, "emails", { concurrency: 16, lease: 2_000, maxAttempts: 1_000 }, 0);
   await fleet.start(3);
   const pushed: string[] = [];
   const tookOver: string[] = [];

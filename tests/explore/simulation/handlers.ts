@@ -91,20 +91,20 @@ export function simulatedHandler(
   machine: Machine,
   watch: LoopWatch,
 ): QueueHandler {
-  const definition = queue<SimBody>(plan.name, { dedupeWindowMs });
+  const definition = queue<SimBody>(plan.name, { dedupeWindow: dedupeWindowMs });
   const [least, most] = plan.pollMs;
   const options = {
     concurrency: plan.concurrency,
     ...(plan.prefetch === undefined ? {} : { prefetch: plan.prefetch }),
     maxAttempts: plan.maxAttempts,
-    backoff: { baseMs: plan.backoffMs, maxMs: plan.backoffMs * 4 },
-    leaseMs: plan.leaseMs,
+    backoff: { base: plan.backoffMs, max: plan.backoffMs * 4 },
+    lease: plan.leaseMs,
     requestTimeoutMs: plan.requestTimeoutMs,
     settleWithinMs: plan.settleWithinMs,
     pollMs: { min: least, max: most },
     safetyPollMs: plan.safetyPollMs,
     ...(plan.claimAhead ? {} : { claimAhead: false }),
-    ...(plan.timeoutMs === undefined ? {} : { timeoutMs: plan.timeoutMs }),
+    ...(plan.timeoutMs === undefined ? {} : { timeout: plan.timeoutMs }),
     ...(plan.keepDone ? { keepDone: {} } : {}),
     ...(plan.maxDead === undefined ? {} : { keepDead: { most: plan.maxDead } }),
     ...(plan.rules ? { limits: plan.rules, keyOptional: true } : {}),
@@ -235,7 +235,7 @@ function finish(parts: readonly Part[], world: HandlerWorld, machine: Machine): 
       case "retries":
         if (before < does.times) {
           job.retry({
-            ...(does.delayMs === undefined ? {} : { delayMs: does.delayMs }),
+            ...(does.delayMs === undefined ? {} : { delay: does.delayMs }),
             ...(does.free ? { free: true } : {}),
           });
           said.add(job);

@@ -46,7 +46,7 @@ export class Production {
     });
     this.#producer = new Producer({ broker: link, platform: machine, requestTimeoutMs: 1_000 });
     this.#definitions = plan.queues.map((one) =>
-      queue<SimBody>(one.name, { dedupeWindowMs: DEDUPE_WINDOW_MS }),
+      queue<SimBody>(one.name, { dedupeWindow: DEDUPE_WINDOW_MS }),
     );
   }
 
@@ -110,7 +110,7 @@ export class Production {
       if (unique !== undefined) this.#nth += 1;
       const body = { job: index, ...(unique && { nth: this.#nth }) };
       try {
-        const options = { priority, delayMs, ...named, ...(key === undefined ? {} : { key }) };
+        const options = { priority, delay: delayMs, ...named, ...(key === undefined ? {} : { key }) };
         const { id } = await this.#producer.enqueue(definition, body, options);
         if (!model.knows(id)) fail("notAccepted", `job ${id} was answered as accepted and is not there`);
         if (job.cancelAfterMs !== undefined) await this.#cancel(definition, id, job.cancelAfterMs);

@@ -46,7 +46,7 @@ test.each(["start", "drain"] as const)("the listener of %s is called beside the 
 
 test("the listener hears of dead letters whose handler threw nothing", async () => {
   const { ids, on } = deadLetters();
-  const hangs = queue("hangs").handle(() => new Promise(() => {}), { timeoutMs: 10, maxAttempts: 1 });
+  const hangs = queue("hangs").handle(() => new Promise(() => {}), { timeout: 10, maxAttempts: 1 });
   const strict = queue("strict", { body: v.string() }).handle(() => {});
   const jobs = create({ queues: [hangs, strict], abortWaitMs: 10, log, on });
   await jobs.enqueue(hangs, 1, { id: "timeout" });

@@ -7,7 +7,7 @@ import { scratchJobs } from "./scratch.ts";
 
 const { create } = scratchJobs();
 const numbers = queue<number>("numbers");
-const queues = [numbers.handle(() => {}, { keepDone: { forMs: 60_000 } })];
+const queues = [numbers.handle(() => {}, { keepDone: { for: 60_000 } })];
 const log = () => {};
 const token = "a-token-for-this-test";
 const headers = { authorization: `Bearer ${token}` };

@@ -10,7 +10,7 @@ import { scratchJobs } from "./scratch.ts";
 
 const scratch = scratchJobs();
 const { create } = scratch;
-const kept = { keepDone: { forMs: 60_000 } };
+const kept = { keepDone: { for: 60_000 } };
 const numbers = queue<number>("numbers");
 const doubles = numbers.handle((job) => job.body * 2, kept);
 const log = () => {};
@@ -57,7 +57,7 @@ test("close gives a pending result the value of a job that finishes meanwhile, a
   await jobs.start();
   const results = [slow, numbers].map(async (to) => {
     const { id } = await jobs.enqueue(to, 1);
-    return jobs.result(to, id, { timeoutMs: 3_000 }).catch((error) => error.message);
+    return jobs.result(to, id, { timeout: 3_000 }).catch((error) => error.message);
   });
   await started.promise;
   await Bun.sleep(30);

@@ -43,7 +43,7 @@ function appOf(options: JobsOptions) {
 }
 
 const fail = (error: unknown) => () => Promise.reject(error);
-const drain = { budget: { maxWaitMs: 0 } };
+const drain = { budget: { maxWait: 0 } };
 /** As wide as a real insert, so that its text and fields outgrow what is stored. */
 const failedQuery = (cause: string) =>
   new DrizzleQueryError(

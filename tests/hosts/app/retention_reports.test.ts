@@ -33,7 +33,7 @@ describe.each(Object.entries(BROKERS))("%s", (_, start) => {
     });
     const drainUntilFailed = (own: HandledQueue, count: number) =>
       until(`${count} jobs have failed`, async () => {
-        await jobs.drain({ budget: { maxRequests: 50, maxWaitMs: 0 } });
+        await jobs.drain({ budget: { maxRequests: 50, maxWait: 0 } });
         return (await jobs.counts(own)).failed === count;
       });
     const close = () => jobs.close().then(() => broker.close());

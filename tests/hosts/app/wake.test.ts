@@ -73,7 +73,7 @@ describe.each([
     await host.request((jobs) => jobs.enqueue(tasks, 0, { delay: date }));
     await host.request((jobs) =>
       jobs.enqueueMany(others, [
-        { body: 0, delayMs: 60_000 },
+        { body: 0, delay: 60_000 },
         { body: 0, delay: "15s" },
       ]),
     );
@@ -266,7 +266,7 @@ describe.each([
   [4_000, true],
   [4_000, false],
 ])("with wake-ups %d ms early (cold: %p) and drains that cannot wait", (earlyMs, isCold) => {
-  const options = { earlyMs, isCold, dedupes: true, budget: { maxWaitMs: 0 } };
+  const options = { earlyMs, isCold, dedupes: true, budget: { maxWait: 0 } };
 
   test("a delayed job runs, and crons add no wake-up", async () => {
     const { host, starts } = setUp({ ...options, copies: () => 2 });
@@ -398,7 +398,7 @@ test("a transaction has three seconds to commit, whatever drain runs meanwhile",
 });
 
 test("the next drain after a killed one asks for the end of its lease", async () => {
-  const { host, starts } = setUp({ handler: { leaseMs: 300_000 } });
+  const { host, starts } = setUp({ handler: { lease: 300_000 } });
   await host.request((jobs) => jobs.enqueue(tasks, 20));
   await host.pass(3);
   host.kill();
@@ -518,14 +518,14 @@ describe("a background drain", () => {
     const { host, starts } = setUp();
     await host.request(inBackground(40));
     await host.pass(1);
-    await host.request(inBackground(10, { maxMs: 2_000 }, others));
+    await host.request(inBackground(10, { maxTime: 2_000 }, others));
     await host.pass(HOUR);
     expect([starts, host.asked]).toEqual([[0, 1], []]);
   });
 
   test("leaves other queues to the drain that it asks for", async () => {
     const { host, starts } = setUp({ handler: { maxAttempts: 1 } });
-    const short = { maxMs: 5_000, queues: ["others"] };
+    const short = { maxTime: 5_000, queues: ["others"] };
     const { id } = await host.request(inBackground(20, short));
     await host.request(inBackground(0, short, others));
     await host.pass(HOUR);
@@ -538,7 +538,7 @@ describe("a background drain", () => {
 
   test("names that cure when a job dies in it", async () => {
     const { host } = setUp({ handler: { maxAttempts: 1 } });
-    const inShort = await host.request(inBackground(20, { maxMs: 5_000 }));
+    const inShort = await host.request(inBackground(20, { maxTime: 5_000 }));
     await host.pass(HOUR);
     const inLong = await host.request((jobs) => jobs.enqueue(tasks, 100));
     await host.pass(HOUR);

@@ -19,7 +19,7 @@ const files = queue<null>("files").workflow(
     });
     await run.step("store", () => {}, { maxAttempts: 16 });
   },
-  { maxAttempts: Number(maxAttempts), backoff: () => Number(backoffMs), leaseMs: 600_000 },
+  { maxAttempts: Number(maxAttempts), backoff: () => Number(backoffMs), lease: 600_000 },
 );
 const jobs = createJobs({ queues: [files], broker: `sqlite:${folder}/jobs.sqlite`, log: () => {} });
 for (const id of ids) if (hours === "0") await jobs.enqueue(files, null, { id });

@@ -42,7 +42,7 @@ export function freePlanCases(kind: "objects" | "Redis", store: () => TemplateOp
   );
 
   testOnOne("requests that Eddy cannot see are learned", async () => {
-    await using app = await start({ options: { leaseMs: 3_000 } });
+    await using app = await start({ options: { lease: 3_000 } });
     const refusalsOf = async (count: number, totalCalls: number) => {
       await app.enqueue(jobs(count, "binding"));
       // `finish` polls the object, and each poll resets its request limit. So wait for the calls first.
@@ -87,7 +87,7 @@ export function freePlanCases(kind: "objects" | "Redis", store: () => TemplateOp
   ])("with %d queues, a first job with %d calls blocks nothing", async (queues, calls, deadInCron) => {
     // In an object, a call waits for the next event if no request is left.
     const dead = store().redis ? deadInCron : 0;
-    await using app = await start({ queues, options: { ...SPARE_ATTEMPT, backoff: { baseMs: 0 } } });
+    await using app = await start({ queues, options: { ...SPARE_ATTEMPT, backoff: { base: 0 } } });
     await app.enqueue(keepingAttempts([{ calls }, { calls: 1 }]));
     if (store().redis) for (let run = 0; run < 5; run++) await app.work();
     else await app.finish();

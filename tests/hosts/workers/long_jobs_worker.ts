@@ -13,4 +13,4 @@ const jobs = createJobs({
 });
 
 // The default of 50 jobs would end a drain before its requests do.
-export default { scheduled: () => jobs.drain({ budget: { maxJobs: 200, maxMs: 900_000 } }) };
+export default { scheduled: () => jobs.drain({ budget: { maxJobs: 200, maxTime: 900_000 } }) };

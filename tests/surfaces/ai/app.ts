@@ -43,7 +43,7 @@ export async function app(host: string, script: Script, options: Partial<ChatOpt
     queues: [chats],
     broker: () => memory.connect(),
     streamSecret: "secret",
-    graceMs: 0,
+    grace: 0,
     log: (_, message) => void logs.push(message),
   });
   let isOver = false;

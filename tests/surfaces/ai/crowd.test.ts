@@ -42,7 +42,7 @@ const HOSTS = {
   async "on SQLite"(stack: AsyncDisposableStack) {
     const folder = mkdtempSync(join(tmpdir(), "eddy-crowd-"));
     stack.defer(() => rmSync(folder, { recursive: true }));
-    const jobs = createJobs({ ...OPTIONS, broker: `sqlite:${join(folder, "jobs.db")}`, graceMs: 0 });
+    const jobs = createJobs({ ...OPTIONS, broker: `sqlite:${join(folder, "jobs.db")}`, grace: 0 });
     stack.defer(() => jobs.close());
     await jobs.start();
     await talk((path, init) => route(jobs, new Request(`http://app.test${path}`, init)));

@@ -35,5 +35,5 @@ const look = tool({
   },
 });
 
-const chats = queue("chats").workflow(chat({ model, tools: { look }, backoff: () => 1 }), { leaseMs: 1_000 });
+const chats = queue("chats").workflow(chat({ model, tools: { look }, backoff: () => 1 }), { lease: 1_000 });
 await createJobs({ queues: [chats], broker: "sqlite:jobs.sqlite", log: () => {} }).start();

@@ -48,7 +48,7 @@ test(
         };
         await Promise.all(ids.map(send));
       }
-      while (answers < wanted && logs.length === 0) await jobs.drain({ budget: { maxWaitMs: 0 } });
+      while (answers < wanted && logs.length === 0) await jobs.drain({ budget: { maxWait: 0 } });
       expect([answers, logs]).toEqual([wanted, []]);
     }
     const range = (from: number, length: number) => Array.from({ length }, (_, n) => from + n);

@@ -21,7 +21,7 @@ const open = (version, broker, work) => {
 };
 const drainUntil = (jobs, work, id, isReached) =>
   eventually(
-    () => jobs.drain({ budget: { maxWaitMs: 0 } }).then(() => jobs.find(work, id)),
+    () => jobs.drain({ budget: { maxWait: 0 } }).then(() => jobs.find(work, id)),
     (job) => job && isReached(job),
   );
 

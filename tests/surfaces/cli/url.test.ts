@@ -107,7 +107,7 @@ describe.each(["process", "workerd"] as const)("%s", (kind) => {
 
   test("the client sends signals", async () => {
     const client = createClient({ url: urls[kind], token });
-    await client.enqueue("reports", null, { id: "..", delayMs: 3_600_000 });
+    await client.enqueue("reports", null, { id: "..", delay: 3_600_000 });
     expect(await client.signal("reports", "..", "..")).toBe("delivered");
     expect(await client.signal("reports", "..", "..", 2)).toBe("repeated");
     await client.signal("reports", "..", "a/b", null);

@@ -32,7 +32,7 @@ async function outage(kind, errorOf) {
   stack.defer(() => jobs.close());
   const settle = (work) =>
     eventually(
-      () => jobs.drain({ budget: { maxWaitMs: 0 } }).then(() => jobs.counts(work)),
+      () => jobs.drain({ budget: { maxWait: 0 } }).then(() => jobs.counts(work)),
       ({ ready, running }) => ready + running === 0,
     );
   const app = stack.use(await deploy(broker, { objects: {} }));

@@ -52,7 +52,7 @@ test("a reader signs in once, sees the sums, and opens the partition of a key", 
   await app.jobs.for("a").enqueue(emails, {});
   await app.jobs.drain();
   for (const key of ["a", "b", "b"]) await app.jobs.for(key).enqueue(emails, {});
-  await app.jobs.for("b").enqueue(emails, {}, { delayMs: 3_600_000 });
+  await app.jobs.for("b").enqueue(emails, {}, { delay: 3_600_000 });
   const { page, faults } = await openPage(browser, app.url);
   const enter = async (text: string) => {
     await page.locator("input").fill(text);

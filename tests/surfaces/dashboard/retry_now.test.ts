@@ -32,7 +32,7 @@ test.each(["Redis", "NATS"])(
     await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
     const settle = (work, delayed) =>
       eventually(
-        () => jobs.drain({ budget: { maxWaitMs: 0 } }).then(() => jobs.counts(work)),
+        () => jobs.drain({ budget: { maxWait: 0 } }).then(() => jobs.counts(work)),
         (counts) => counts.ready + counts.running === 0 && counts.delayed === delayed,
       );
     await jobs.enqueueMany(mails, [

@@ -28,7 +28,7 @@ export const NATS_SCENARIOS: readonly Scenario[] = [
           await untilTrue(() => isBusy);
           calledAt = Date.now();
           await producer.enqueueMany(reminders, [
-            { body: "later", delayMs: 300 },
+            { body: "later", delay: 300 },
             { body: "normal" },
             { body: "high", priority: "high" },
           ]);

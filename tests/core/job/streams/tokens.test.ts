@@ -56,7 +56,7 @@ describe.each(["sqlite", "redis", "nats", "postgres"])("on %s", (name) => {
   test("a token outlasts a delay, a retry and a redrive, and shows no error", async () => {
     let calls = 0;
     const handler = (job) => {
-      if (++calls === 1) return job.retry({ delayMs: 50 });
+      if (++calls === 1) return job.retry({ delay: 50 });
       if (calls === 2) throw new PermanentError("private");
       job.write("text");
       return 1;

@@ -24,5 +24,5 @@ export interface Setup {
 }
 
 export function sharedOptions(leaseMs: number, requestTimeoutMs: number) {
-  return { leaseMs, requestTimeoutMs, maxAttempts: 20, backoff: () => 20, concurrency: 40 };
+  return { lease: leaseMs, requestTimeoutMs, maxAttempts: 20, backoff: () => 20, concurrency: 40 };
 }
