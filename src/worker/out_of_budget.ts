@@ -44,7 +44,7 @@ export function outcomeAfterCutoff(
     return outcome.kind === "ignored" ? { ...outcome, isFree: canSave } : { kind: "interrupted" };
   const job = call.jobs[index] as ActiveJob;
   // A workflow reports this itself, as a failed step or a blocked run. It also counts for its steps.
-  const reported = job.engine && ({ isReported: true } as const);
+  const reported = job.execution && ({ isReported: true } as const);
   // A broker that saves nothing has only the count of attempts.
   const counted = !job.isRun && { wholeBudgets: canSave ? job.work.addWholeBudget() : job.attempt };
   if (outcome.kind !== "ignored")

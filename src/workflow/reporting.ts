@@ -7,13 +7,13 @@ import { boundedJson, jsonOf } from "../define/json.ts";
 import { namedError } from "../define/on_error.ts";
 import type { Run } from "../define/run.ts";
 import { describeThrown } from "../errors.ts";
-import type { RunJob } from "../job/running/engine.ts";
 import type { Halt, JournalEntry } from "../job/saved_run.ts";
 import { storedForm } from "../job/streams/chunks.ts";
 import type { Log } from "../log.ts";
 import { invalid } from "../util/validate.ts";
 import type { Attempts } from "./attempts.ts";
 import { type Call, isStep } from "./journal/journal.ts";
+import type { RunJob } from "./run_job.ts";
 import type { RunState } from "./suspension.ts";
 
 /** The most characters of a journal's lines together, and of one line. */

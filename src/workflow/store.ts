@@ -5,22 +5,25 @@
  */
 import { type Delivery, type JobState, supports, type Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
-import type { Ending, PendingSave, RunJob, Work } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
+import type { Ending } from "../job/running/outcome.ts";
 import { lineStart, type Overrun, readSaved } from "../job/saved.ts";
 import type { Status } from "../job/status.ts";
+import type { UnsavedText } from "../job/streams/live.ts";
+import type { PendingSave } from "../loop/held_work.ts";
 import { runOf } from "./journal/details.ts";
 import { mayLag, RUNNING_AFTER_MS, relisted } from "./list/commits.ts";
 import type { RunSummary } from "./list/summary.ts";
 import { Lookups } from "./lookups.ts";
 import { RunOutbox } from "./outbox.ts";
+import type { RunJob } from "./run_job.ts";
 import { RunText } from "./text.ts";
 
 type Describe = (state: Status) => RunSummary;
 
 const STATE_AFTER = { ack: "done", dead: "dead", release: "ready", retry: "delayed" } as const;
 
-export class RunStore implements Work {
+export class RunStore {
   readonly text: RunText;
   readonly outbox: RunOutbox;
   readonly lookups: Lookups;
@@ -82,6 +85,7 @@ export class RunStore implements Work {
     return this.#hasNewStep || this.hasWaitedForMemory;
   }
 
+  /** True if the run cannot go on until the broker has its next save. */
   get hasWaitingStep(): boolean {
     return this.#needed > this.#confirmed;
   }
@@ -90,7 +94,7 @@ export class RunStore implements Work {
     return this.text.hasUnsavedDraft;
   }
 
-  get unsavedText(): Work["unsavedText"] {
+  get unsavedText(): UnsavedText | undefined {
     return this.text.unsavedText;
   }
 
@@ -131,7 +135,7 @@ export class RunStore implements Work {
     return { verdict, version: this.#sent };
   }
 
-  confirm({ verdict, version }: PendingSave, hasUnseenSignals = false): void {
+  confirm({ verdict, version }: PendingSave, hasUnseenSignals: boolean): void {
     this.#confirmed = version;
     this.text.confirm(version, verdict);
     this.outbox.confirm(verdict.enqueue?.length, verdict.messages?.length);
@@ -228,10 +232,12 @@ export class RunStore implements Work {
       this.text.set({ longRuns: 0, overranAfterMs: 0, overranAfterRequests: 0 });
   }
 
+  /** True if the run has used much of a drain's budget in vain, since its last finished step. */
   get hadLongRun(): boolean {
     return (this.text.fields.longRuns ?? 0) > 0;
   }
 
+  /** Counts a delivery that used half a drain's budget or more in vain. Returns how many there were. */
   addLongRun(): number {
     const longRuns = (this.text.fields.longRuns ?? 0) + 1;
     this.text.set({ longRuns });

@@ -87,12 +87,16 @@ describe("imports", () => {
     expect(wrongImports(({ path }, to) => !client.test(path) || client.test(to), "ai")).toEqual([]);
   });
 
-  test("of the workflows' engine are only where a queue is set up", () => {
+  test("of the workflows' engine are only in the job that carries a run", () => {
     // The worker also keeps the list and the journals tidy, which needs no engine.
     const engine = /^src\/workflow\/(?!list\/|journal\/|sweep\.ts)/;
     expect(
       wrongImports(({ path }, to) => !(path.startsWith("src/worker/") && engine.test(to)), "src"),
-    ).toEqual(["src/worker/queue_setup.ts imports src/workflow/execution.ts"]);
+    ).toEqual(
+      ["execution", "run_job", "store"].map(
+        (name) => `src/worker/active_job.ts imports src/workflow/${name}.ts`,
+      ),
+    );
   });
 
   test("of tests are in tests only", () => {
