@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { Job } from "../define/job.ts";
+
 export interface StepAttempt {
   readonly name: string;
   readonly isUndo: boolean;
@@ -16,23 +18,13 @@ export type StepWrapper = (run: () => unknown, step: StepAttempt) => unknown;
 /** True to replay the function before it gets a step's outcome. `calls` is the number of calls so far. */
 export type ReplayRule = (work: (...args: never[]) => unknown, calls: number) => boolean;
 
-const wrappers = new WeakMap<object, StepWrapper>();
-const replayRules = new WeakMap<object, ReplayRule>();
-
-/** Call before the job's handler. */
-export function wrapSteps(job: object, wrapper: StepWrapper): void {
-  wrappers.set(job, wrapper);
+/** Set them before the job's handler is called. */
+export interface StepHooks {
+  wrapper?: StepWrapper;
+  replayRule?: ReplayRule;
 }
 
-export function stepWrapperOf(job: object): StepWrapper | undefined {
-  return wrappers.get(job);
-}
-
-/** Call before the job's handler. */
-export function replayAfterSteps(job: object, rule: ReplayRule): void {
-  replayRules.set(job, rule);
-}
-
-export function replayRuleOf(job: object): ReplayRule | undefined {
-  return replayRules.get(job);
+/** Returns the hooks of a job that a worker has passed to `around`. */
+export function stepHooksOf(job: Job): StepHooks {
+  return (job as Job & { readonly stepHooks: StepHooks }).stepHooks;
 }
