@@ -61,7 +61,7 @@ export async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<Sav
 
 /** The reason why a handler could not continue a run. */
 export interface Misfit {
-  readonly effect: "blocked" | "failed";
+  readonly effect: "blocked" | "failed" | "deadLetter";
   readonly reason: string;
 }
 

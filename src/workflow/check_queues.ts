@@ -1,5 +1,6 @@
 /**
- * Replays the runs of queues against a worker, and groups those that do not fit by their reason.
+ * Replays the runs of queues against a worker, and groups those that do not fit by their reason. Also finds
+ * the jobs that began with `job.step`, which no worker continues.
  *
  * @module
  */
@@ -22,29 +23,21 @@ const AT_ONCE = 8;
 
 const FITS = "fits";
 const NO_HANDLER: Misfit = { effect: "blocked", reason: "The worker has no handler for this queue" };
-const OLD_STEPS: Misfit = {
-  effect: "blocked",
-  reason:
-    "The job has begun with job.step, so a workflow cannot finish it. Keep its handler, and give the workflow a new queue",
+const JOB_STEPS: Misfit = {
+  effect: "deadLetter",
+  reason: "These jobs began with job.step, which Eddy no longer has. Finish them under Eddy 0.11 first",
 };
 
 export interface StoredRun {
   readonly id: string;
-  /**
-   * Returns `"job.step"` for a job that has begun with that, and undefined if it has saved no work or is
-   * gone.
-   */
+  /** Returns `"job.step"` for a job that began with that, and undefined if it has no journal or is gone. */
   read(): Promise<SavedJournal | "job.step" | undefined>;
 }
 
 export interface StoredQueue {
   readonly name: string;
-  /**
-   * Returns the runs of a state, and the number of jobs that the list had no room for.
-   *
-   * @param withSteps true to also return the jobs that may have begun with `job.step`.
-   */
-  list(state: JobState, withSteps: boolean): Promise<{ runs: StoredRun[]; unlisted: number }>;
+  /** Returns the runs of a state, and the number of jobs that the list had no room for. */
+  list(state: JobState): Promise<{ runs: StoredRun[]; unlisted: number }>;
 }
 
 /** The runs of one queue that have the same reason. */
@@ -57,7 +50,7 @@ export interface CheckReport {
   /** The number of unfinished runs that were replayed. */
   checked: number;
   readonly problems: Misfits[];
-  /** Failed runs that can be resumed now, and would be blocked with this code. */
+  /** Failed runs and jobs that can go on now, but could not with this code. */
   readonly notes: Misfits[];
   /** The numbers of unfinished jobs that could not be listed. */
   readonly unchecked: { readonly queue: string; readonly jobs: number }[];
@@ -75,7 +68,7 @@ export async function checkQueues(
     const unfinished = new Map<string, StoredRun>();
     const unlisted = new Map<JobState, number>();
     for (const state of UNFINISHED) {
-      const list = await stored.list(state, own?.handler.workflow !== undefined);
+      const list = await stored.list(state);
       for (const run of list.runs) unfinished.set(run.id, run);
       unlisted.set(state, list.unlisted);
     }
@@ -100,7 +93,7 @@ export async function checkQueues(
       return count;
     };
     report.checked += await check([...unfinished.values()], report.problems);
-    await check((await stored.list("dead", false)).runs, report.notes);
+    await check((await stored.list("dead")).runs, report.notes);
   }
   return report;
 }
@@ -114,7 +107,7 @@ async function judge(
   try {
     const saved = await run.read();
     if (saved === undefined) return undefined;
-    if (saved === "job.step") return OLD_STEPS;
+    if (saved === "job.step") return JOB_STEPS;
     const journal = new Journal(saved.entries);
     if (journal.isFinished && journal.whyNotResumable() !== undefined) return undefined;
     if (own === undefined) return NO_HANDLER;
@@ -128,17 +121,12 @@ async function judge(
 }
 
 /** Returns the runs of one state at a broker. See {@linkcode StoredQueue.list}. */
-export async function storedRuns(
-  broker: Broker,
-  queue: BrokerQueue,
-  state: JobState,
-  withSteps: boolean,
-): Promise<StoredRun[]> {
+export async function storedRuns(broker: Broker, queue: BrokerQueue, state: JobState): Promise<StoredRun[]> {
   if (!supports(broker, "commit")) throw notSupported(broker, "workflows", "");
   const peek = offered(broker, queue, "peek", queue.peek);
   const find = offered(broker, queue, "looking up single jobs", queue.find);
   const jobs = await peek(state, 1_000_000_000, { withBodies: false });
-  const begun = jobs.filter((job) => isRun(job) || (withSteps && hasJobSteps(job)));
+  const begun = jobs.filter((job) => isRun(job) || hasJobSteps(job));
   return begun.map(
     ({ id }): StoredRun => ({
       id: shownId(id),

@@ -10,6 +10,9 @@ export const SCHEMA_VERSION = 11;
  */
 export const OLDEST_COMPATIBLE = 1;
 
+/** The oldest version whose jobs `eddy check` can list and find without an upgrade. */
+export const OLDEST_READABLE = 10;
+
 /** A time that never comes, in Unix milliseconds. JavaScript can hold it exactly. */
 export const NEVER = Number.MAX_SAFE_INTEGER;
 

@@ -4,10 +4,8 @@
  *
  * @module
  */
+import { CHECKING } from "../../brokers/checking.ts";
 import { deploymentName } from "./detect.ts";
-
-/** `eddy check` sets this on `globalThis`, because the app may have its own copy of Eddy. */
-export const CHECKING = Symbol.for("eddy.checking");
 
 /** Returns why this deployment may not run jobs, or undefined if it may. */
 export function whyNoJobs(timelines: readonly string[]): string | undefined {

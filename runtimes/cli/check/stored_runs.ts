@@ -28,13 +28,13 @@ export async function queuesOfBroker(
     let opening: Promise<BrokerQueue | undefined> | undefined;
     return {
       name: definition.name,
-      async list(state, withSteps) {
+      async list(state) {
         opening ??= openQueue(broker, definition, worker, false).catch((error) => {
           if (error instanceof QueueAbsentError) return undefined;
           throw error;
         });
         const queue = await opening;
-        return { runs: queue ? await storedRuns(broker, queue, state, withSteps) : [], unlisted: 0 };
+        return { runs: queue ? await storedRuns(broker, queue, state) : [], unlisted: 0 };
       },
     };
   });
@@ -44,21 +44,22 @@ export async function queuesOfBroker(
 export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
   return (await queueReports(api, [])).map(({ queue: name, sizes }) => ({
     name,
-    async list(state, withSteps) {
+    async list(state) {
       const queue = await apiStore(api, []).open(name, false);
       const jobs = await queue.peek(state, MAX_LISTED, { withBodies: false });
       const hasStepsOf = async (id: string): Promise<"job.step" | undefined> => {
-        const { steps = {}, waitingFor, children } = (await queue.job(id, false)) ?? {};
+        const { steps = {}, waitingFor, children, run } = (await queue.job(id, false)) ?? {};
         const hasWork = Object.keys(steps).length > 0 || (waitingFor ?? children) !== undefined;
-        return hasWork ? "job.step" : undefined;
+        // A run may have begun since the list was read.
+        return hasWork && run === undefined ? "job.step" : undefined;
       };
-      const runs = jobs.flatMap((job): StoredRun[] => {
-        const { id } = job;
-        const read: StoredRun["read"] = async () =>
-          ("run" in job ? await journalAt(api, name, id) : undefined) ??
-          (withSteps ? hasStepsOf(id) : undefined);
-        return "run" in job || withSteps ? [{ id, read }] : [];
-      });
+      // A list does not show a job's steps, so each plain job costs a request.
+      const runs = jobs.map(
+        (job): StoredRun => ({
+          id: job.id,
+          read: () => ("run" in job ? journalAt(api, name, job.id) : hasStepsOf(job.id)),
+        }),
+      );
       // Without a count, a full list may lack any number of jobs.
       const count = state === "done" || sizes === null ? MAX_LISTED + 1 : sizes[state];
       return { runs, unlisted: jobs.length < MAX_LISTED ? 0 : Math.max(0, count - MAX_LISTED) };

@@ -5,6 +5,7 @@
  */
 
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { counted } from "../../../src/util/counted.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
 import {
   type CheckReport,
@@ -12,7 +13,7 @@ import {
   type Misfits,
   type StoredQueue,
 } from "../../../src/workflow/check_queues.ts";
-import { CHECKING } from "../../app/process/previews.ts";
+import { CHECKING } from "../../brokers/checking.ts";
 import { provideCloudflareModule } from "../check/cloudflare_modules.ts";
 import { MAX_LISTED, queuesOfApi, queuesOfBroker } from "../check/stored_runs.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED, JSON_FLAG, URL_FLAG } from "../command.ts";
@@ -26,13 +27,20 @@ import { chosenApi } from "../store/api.ts";
 /** The most ids that are printed for one reason, unless as JSON. */
 const MAX_IDS = 10;
 
+const WORDS = {
+  blocked: { noun: "run", problem: "would be blocked", note: "could no longer be resumed" },
+  failed: { noun: "run", problem: "would fail", note: "could no longer be resumed" },
+  deadLetter: { noun: "job", problem: "would fail", note: "could no longer be redriven" },
+} as const;
+
 export default defineCommand({
   name: "check",
   args: "[FILE]",
   summary: "Name the runs that a deploy would block",
   about: `Replays the journals of all unfinished runs against the workflows in FILE (default: ./worker.ts, .mts, .js or
-.mjs). No step runs, and nothing is written. With --url, the runs come from the deployed app, and the code
-still comes from FILE. That needs the full token, and fails if a state has more than 1,000 jobs.`,
+.mjs). No step runs, and nothing is written or migrated. Also names the jobs that began with job.step.
+With --url, the runs come from the deployed app, and the code still comes from FILE. That needs the full
+token, and fails if a state has more than 1,000 jobs.`,
   exits: {
     0: "all unfinished runs fit the code",
     1: "a run would be blocked or would fail, some could not be checked, or the command failed",
@@ -92,26 +100,24 @@ function chosen(
 }
 
 function linesOf({ checked, problems, notes, unchecked }: CheckReport): string[] {
-  const runs = (count: number, kind = ""): string => `${count} ${kind}${count === 1 ? "run" : "runs"}`;
   const section = (title: string, { reason, ids }: Misfits): string[] => {
     const more = ids.length > MAX_IDS ? ` and ${ids.length - MAX_IDS} more` : "";
     return [title, `  ${reason}`, `  ${ids.slice(0, MAX_IDS).join(", ")}${more}`, ""];
   };
   const misfits = problems.reduce((sum, { ids }) => sum + ids.length, 0);
   return [
-    ...problems.flatMap((one) =>
-      section(
-        `${one.queue}: ${runs(one.ids.length)} would ${one.effect === "blocked" ? "be blocked" : "fail"}`,
-        one,
-      ),
-    ),
-    ...notes.flatMap((one) =>
-      section(`Note: ${one.queue}: ${runs(one.ids.length, "failed ")} could no longer be resumed`, one),
-    ),
+    ...problems.flatMap((one) => {
+      const { noun, problem } = WORDS[one.effect];
+      return section(`${one.queue}: ${counted(one.ids.length, noun)} ${problem}`, one);
+    }),
+    ...notes.flatMap((one) => {
+      const { noun, note } = WORDS[one.effect];
+      return section(`Note: ${one.queue}: ${counted(one.ids.length, `failed ${noun}`)} ${note}`, one);
+    }),
     ...unchecked.map(
       ({ queue, jobs }) =>
         `${queue}: ${jobs} of its jobs could not be checked, because the HTTP API lists ${MAX_LISTED} of each state. Use --broker, or choose other queues with --queue`,
     ),
-    `Checked ${runs(checked, "unfinished ")}: ${misfits === 0 ? "none" : misfits} would be blocked or fail`,
+    `Checked ${counted(checked, "unfinished run")}: ${misfits === 0 ? "none" : misfits} would be blocked or fail`,
   ];
 }
