@@ -92,7 +92,7 @@ export interface Platform {
   readonly requestMeter?: RequestMeter | undefined;
   /** @internal Returns how many of `limits.requests` the whole invocation has made, as far as that is known. */
   readonly invocationRequests?: (() => number) | undefined;
-  /** Tells parallel and nested steps apart. Without it, a follow-up belongs to the step that started last. */
+  /** Tells a run's parallel steps apart, and an undo from other code. */
   readonly asyncContext?: AsyncContext | undefined;
   /**
    * Returns a context in which no `AsyncLocalStorage` has a value. Each worker and drain asks once, and calls

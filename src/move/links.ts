@@ -6,7 +6,7 @@
  */
 
 import type { BrokerQueue, JobRef, MovedJob, QueueRecord } from "../broker.ts";
-import { hasWaited, readSaved } from "../job/saved.ts";
+import { hasJobSteps, readSaved } from "../job/saved.ts";
 import { parentOf } from "../job/waits/answers.ts";
 import type { Platform } from "../platform.ts";
 import { addRecord, type FullQueue } from "./pauses.ts";
@@ -32,7 +32,7 @@ export function linksUp(queue: string, job: LinkedJob): FamilyLink[] {
 export async function linksDown(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<FamilyLink[]> {
   const links: FamilyLink[] = [];
   for (const job of jobs) {
-    const waits = hasWaited(job) ? Object.values(readSaved(job.saved).waits ?? {}) : [];
+    const waits = hasJobSteps(job) ? Object.values(readSaved(job.saved).waits ?? {}) : [];
     const children =
       (await childrenOfRun(queue, job)) ?? job.wait?.children ?? waits.flatMap(({ child }) => child ?? []);
     const parent = { queue: queue.name, id: job.id };

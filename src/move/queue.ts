@@ -18,7 +18,7 @@ import { TooLargeError } from "../errors.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import type { GroupMove } from "../job/groups/moving.ts";
 import { offered } from "../job/offered.ts";
-import { hasWaited, readSaved } from "../job/saved.ts";
+import { hasJobSteps, readSaved } from "../job/saved.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { adopt, rescueSchedules } from "../schedules/adopt.ts";
@@ -150,7 +150,7 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
 async function withoutReplaced(target: BrokerQueue, jobs: readonly MovedJob[]): Promise<MovedJob[]> {
   const kept: MovedJob[] = [];
   for (const job of jobs) {
-    const hasStarted = job.attempts > 0 || job.diedAt !== undefined || hasWaited(job);
+    const hasStarted = job.attempts > 0 || job.diedAt !== undefined || hasJobSteps(job);
     const isReplaceable = job.unique !== undefined && !hasStarted && !(MEMBER_HEADER in job.headers);
     const other = isReplaceable ? await target.find?.(job.id) : undefined;
     if (other === undefined || other.enqueuedAt <= job.enqueuedAt) kept.push(job);
@@ -189,9 +189,9 @@ async function faultOf(
 
 function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: BrokerQueue, purpose: string): void {
   if (job.key !== undefined) mustSupport(to, "keys", "key", purpose);
-  if (job.signals || job.wait || hasWaited(job)) mustSupport(to, "signals", "a wait or a signal", purpose);
-  const { steps, group } = readSaved(job.saved);
-  if (steps !== undefined || group !== undefined) mustSupport(to, "save", "a saved step or a group", purpose);
+  if (job.signals || job.wait) mustSupport(to, "signals", "a wait or a signal", purpose);
+  if (hasJobSteps(job) || readSaved(job.saved).group !== undefined)
+    mustSupport(to, "save", "a saved step or a group", purpose);
   if (job.unique !== undefined) mustSupport(to, "unique", "unique", purpose);
   if (byteLength(body) > limits.maxBodyBytes) {
     throw new TooLargeError(

@@ -29,8 +29,7 @@ export function notingOnlyAttempts(callback: Callback, call: ActiveCall): Callba
 /** Returns a failure instead of an interruption that would let the job run again. */
 export function countingOnlyAttempt(call: ActiveCall, job: ActiveJob, outcome: Outcome): Outcome {
   if (call.onlyAttempts === undefined) return outcome;
-  // A job whose next step was refused repeats none of its finished steps.
-  const counts = call.onlyAttempts.has(job) && !job.spending?.isBetweenSteps;
+  const counts = call.onlyAttempts.has(job);
   if (outcome.kind === "ignored" && outcome.timeout === undefined)
     return { ...outcome, isFree: !counts && job.canRetryFree };
   if (outcome.kind !== "interrupted" || !counts) return outcome;
