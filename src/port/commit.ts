@@ -1,6 +1,5 @@
 /**
- * The changes that any verdict or save can carry. Needs the capability `commit`, which also covers the fields
- * and methods that name it elsewhere in the port.
+ * The changes that any verdict or save can carry. Full only.
  *
  * @module
  */
@@ -26,17 +25,14 @@ export interface Commit<FollowUp> {
    * record that has a due time must get one in each write.
    */
   readonly writes?: readonly Omit<RecordWrite, "ifVersion">[] | undefined;
-  /**
-   * Jobs to add. A broker may add them after the other verdicts of the request. An ack needs only `followUps`
-   * for them, and a retry with `wait` only `signals`.
-   */
+  /** Jobs to add, to any queue. A broker may add them after the other verdicts of the request. */
   readonly enqueue?: readonly FollowUp[] | undefined;
-  /** Wake, answer or cancel other jobs. An ack, a retry and a dead letter need only `signals` for them. */
+  /** Wake, answer or cancel other jobs. */
   readonly messages?: readonly JobMessage[] | undefined;
   /**
    * How many of the job's signals the worker knows. If the held job has more, the result is `unseen`. A save
    * then takes effect all the same. An ack or a dead letter has no more effect than a lost one, and the job
-   * stays under its lease. A retry and a release ignore this field. Needs `unseenSignals`.
+   * stays under its lease. A retry and a release ignore this field.
    *
    * The check and the verdict are one step, so `signal` never returns `delivered` in between.
    */

@@ -1,5 +1,5 @@
 /**
- * Groups: jobs that are followed by one more when all of them have ended. Needs the capability `groups`.
+ * Groups: jobs that are followed by one more when all of them have ended. Full only.
  *
  * The queue of the members stores the group, which holds the pending job. The broker counts each
  * {@linkcode MemberEvent} in the step that causes it, and ignores events of groups that do not exist.
@@ -46,7 +46,7 @@ export interface Membership extends GroupRef {
 
 /**
  * How an acked member counts. A number says how many of the ack's jobs take its place: pending jobs of inner
- * groups. The size grows by that number minus 1. `cancelled` needs `commit`.
+ * groups. The size grows by that number minus 1.
  */
 export type MemberAck = "done" | "expired" | "cancelled" | number;
 
@@ -116,7 +116,7 @@ export type GroupChange =
 
 export interface GroupMethods {
   /** Returns groups of this queue that have not ended. */
-  groups?(query: GroupQuery): Promise<readonly StoredGroup[]>;
+  groups(query: GroupQuery): Promise<readonly StoredGroup[]>;
   /** Changes a group of this queue. Returns true if it existed before. */
-  changeGroup?(change: GroupChange): Promise<boolean>;
+  changeGroup(change: GroupChange): Promise<boolean>;
 }

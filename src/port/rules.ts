@@ -1,19 +1,19 @@
 /**
- * The part of the port that describes a queue's limits.
+ * The part of the port that describes a queue's limits. Full only.
  *
  * @module
  */
 
 /** How fast a queue's jobs may run, over all of its workers. The option `limits` of a handler sets this. */
 export interface QueueRules {
-  /** The most jobs that run at the same time. All jobs that leases hold count. Needs `limits`. */
+  /** The most jobs that run at the same time. All jobs that leases hold count. */
   readonly running?: number | undefined;
   /**
    * The most jobs that start in any period. Each delivery counts, also a released one. Eddy's own adapters may
-   * leave out expired jobs. Needs `rate`.
+   * leave out expired jobs.
    */
   readonly rate?: Rate | undefined;
-  /** Rules for the jobs of each key. Needs `keys`. */
+  /** Rules for the jobs of each key. */
   readonly perKey?: KeyRules | undefined;
 }
 
@@ -48,7 +48,7 @@ export interface LimitedKey extends KeyLimit {
 /** The most keys of a queue that have a limit of their own. One reply lists them all. */
 export const MAX_LIMITED_KEYS = 1_000;
 
-/** Optional methods for the limits of single keys. A queue has both or neither. They need `keys`. */
+/** The methods for the limits of single keys. */
 export interface KeyLimitMethods {
   /**
    * Replaces the limit of a key, or removes it. It stays whatever rules `open` brings, and whether or not the
@@ -63,10 +63,10 @@ export interface KeyLimitMethods {
    *
    * @param limit has at least one field.
    */
-  limitKey?(key: string, limit?: KeyLimit): Promise<boolean>;
+  limitKey(key: string, limit?: KeyLimit): Promise<boolean>;
 
   /** Returns the keys that have a limit, in any order. */
-  limitedKeys?(): Promise<readonly LimitedKey[]>;
+  limitedKeys(): Promise<readonly LimitedKey[]>;
 }
 
 /** True if one job's end may let another start. */

@@ -1,5 +1,5 @@
 /**
- * Jobs that wait for signals and for other jobs. Needs the capability `signals`.
+ * Jobs that wait for signals and for other jobs. Full only.
  *
  * Each job has a list of signals, from which only a wait can remove some. It stays with the job in every
  * state, also with a dead letter, and is deleted when the job is acked or deleted. A later job with the same
@@ -14,13 +14,13 @@
 /** The header of a job that another one waits for: that parent's `QUEUE|ID`. */
 export const PARENT_HEADER = "eddy-parent";
 
-/** Among the names of a wait, this one stands for every name. Needs `commit`. */
+/** Among the names of a wait, this one stands for every name. */
 export const ANY_SIGNAL = "~any~";
 
 /**
  * Begins the value of an urgent signal or answer. Until a wait forgets that signal, its job is claimed whatever
  * `rate` and `perKey.rate` allow, and need not count for them. Its own delays, pauses, both `running` rules and
- * `ordered` still hold. Without `ordered`, it may change the order of its key's jobs. Needs `urgentSignals`.
+ * `ordered` still hold. Without `ordered`, it may change the order of its key's jobs.
  *
  * A broker may ignore a signal that came before the queue had a rate, or before the job died or was moved.
  */
@@ -52,11 +52,11 @@ export interface Wait {
   readonly seen: number;
   /** The jobs to cancel with this one. They stay in force until another wait replaces them. */
   readonly children: readonly JobRef[];
-  /** True to ignore `children`, so that those of the last wait stay in force. Needs `commit`. */
+  /** True to ignore `children`, so that those of the last wait stay in force. */
   readonly keepsChildren?: boolean | undefined;
   /**
    * Removes the signals with these names from among the first `seen`. That frees their names and their
-   * room. This comes before the verdict's messages. Needs `commit`.
+   * room. This comes before the verdict's messages.
    */
   readonly forgets?: readonly string[] | undefined;
 }
@@ -92,11 +92,10 @@ export interface SignalMethods {
    * Adds a signal to the job that `find` would return. Wakes the queue's watches if that makes the job ready.
    * It should not scan the queue.
    *
-   * @param reserve lowers {@linkcode MOST_SIGNALS_LENGTH} by this many characters for this call. Needs
-   * `commit`.
-   * @param unlessDead is true to add nothing to a dead letter with a saved text. Needs `unseenSignals`.
+   * @param reserve lowers {@linkcode MOST_SIGNALS_LENGTH} by this many characters for this call.
+   * @param unlessDead is true to add nothing to a dead letter with a saved text.
    */
-  signal?(
+  signal(
     id: string,
     name: string,
     value: string,
