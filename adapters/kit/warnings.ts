@@ -14,10 +14,11 @@ const MAX_WARNINGS = 1_000;
 
 /** Until when each warning is left out, in Unix milliseconds. */
 const seenInProcess = new Map<string, number>();
-/** The functions that `warnOnce` has returned. */
-const filters = new WeakSet<Warn>();
-/** The connection of each broker. */
-const connections = new WeakMap<object, { warn: Warn }>();
+
+/** A broker whose warnings can be redirected. */
+interface WarningBroker {
+  readonly warningSource?: { warn: Warn };
+}
 
 /**
  * Returns a function that reports a setting once, and an event at most every ten minutes. If `report` is such
@@ -26,7 +27,7 @@ const connections = new WeakMap<object, { warn: Warn }>();
  * @param scope functions with the same scope report a warning once for the whole process or isolate.
  */
 export function warnOnce(report: (text: string) => void, scope?: string): Warn {
-  if (filters.has(report)) return report;
+  if ("skipsRepeats" in report) return report;
   const seen = scope === undefined ? new Map<string, number>() : seenInProcess;
   const warn: Warn = (text, isEvent = false) => {
     const key = `${scope} ${text}`;
@@ -35,8 +36,7 @@ export function warnOnce(report: (text: string) => void, scope?: string): Warn {
     if (seen.size > MAX_WARNINGS) seen.delete(seen.keys().next().value as string);
     report(text);
   };
-  filters.add(warn);
-  return warn;
+  return Object.assign(warn, { skipsRepeats: true });
 }
 
 /** The default of the option `onWarning`. */
@@ -44,12 +44,13 @@ export const warnOnConsole: Warn = warnOnce((text) => console.warn(text), "conso
 
 /** Lets {@linkcode redirectWarnings} find the part of a broker that warns. */
 export function registerWarnings(broker: object, connection: { warn: Warn }): void {
-  connections.set(broker, connection);
+  // Not enumerable, because a printed broker would otherwise show its connection's login.
+  Object.defineProperty(broker, "warningSource", { value: connection });
 }
 
 /** Sends a broker's warnings to `warn`, unless it has its own `onWarning`. Returns the broker. */
 export function redirectWarnings<Broker extends object>(broker: Broker, warn: Warn): Broker {
-  const connection = connections.get(broker);
+  const connection = (broker as WarningBroker).warningSource;
   if (connection?.warn === warnOnConsole) connection.warn = warn;
   return broker;
 }

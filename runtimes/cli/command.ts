@@ -4,6 +4,7 @@
  * @module
  */
 import type { Platform } from "../../src/platform.ts";
+import type { BaseJobs } from "../app/jobs.ts";
 import type { Flags, ParsedArgs } from "./input/flags.ts";
 import type { Io } from "./output/io.ts";
 import type { PartitionChoice } from "./partitions/choice.ts";
@@ -16,6 +17,8 @@ export interface Context {
   readonly io: Io;
   readonly platform: Platform;
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** Holds the jobs of the worker's file, once a command has loaded it. Copies of a context share them. */
+  readonly loaded: { jobs?: BaseJobs | undefined };
   readonly envFiles?: EnvFiles;
   /** True if the command has the flag `--url`. */
   readonly takesUrl?: boolean;

@@ -8,6 +8,8 @@ export class RedisConnection {
   readonly options: ResolvedRedisOptions;
   requests = 0;
   warn: Warn;
+  /** The last check of `mayEvict`. Its time is by `performance.now()`. */
+  evictionCheck = { at: -Infinity, evicted: 0, doubts: 0 };
   #isClosed = false;
   readonly #transport: Transport;
   readonly #watches = new Set<() => void>();

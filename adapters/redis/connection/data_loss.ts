@@ -76,19 +76,17 @@ export const VANISHED =
   "the queue's keys were deleted or replaced (by a flush, an eviction, or a restart without persistence), and jobs may be lost; " +
   "find the cause, then restart to go on with the jobs that are there";
 
-const lastChecks = new WeakMap<RedisConnection, { at: number; evicted: number; doubts: number }>();
-
 /**
  * True if Redis may evict keys, or has lately. Claims then replace the surveys, and decide whether to refuse.
  * Takes one request in `verifyEveryMs`, and never rejects.
  */
 export async function mayEvict(connection: RedisConnection, client: RedisClient): Promise<boolean> {
   const { onEvictions, verifyEveryMs } = connection.options;
-  const { at = -Infinity, evicted = 0, doubts = 0 } = lastChecks.get(connection) ?? {};
+  const { at, evicted, doubts } = connection.evictionCheck;
   const now = performance.now();
   if (onEvictions === "ignore" || now - at < verifyEveryMs) return doubts > 0;
   const info = readEvictionInfo(await orPlainInfo(client, "survey", ""));
   const left = evictionProblem(info, evicted) === undefined ? doubts - 1 : CHECKS_IN_DOUBT;
-  lastChecks.set(connection, { at: now, evicted: info.evicted ?? evicted, doubts: left });
+  connection.evictionCheck = { at: now, evicted: info.evicted ?? evicted, doubts: left };
   return left > 0;
 }

@@ -29,13 +29,16 @@ export const MAX_JOB_BYTES = 2_196_000;
 /** The name of the broker in its errors. */
 export const OBJECT_BROKER = "durable-object";
 
-/** The number of transactions on each storage, over all drivers. */
-const commits = new WeakMap<ObjectStorage, number>();
+/** The state that all drivers of one storage share. */
+interface Shared {
+  readonly buffer: Buffered;
+  /** The drivers that listen for the transactions of the others. */
+  readonly listeners: Map<SqlDriver, () => void>;
+  /** The number of transactions. */
+  commits: number;
+}
 
-/** The drivers of each storage that listen for the transactions of the others. */
-const listeners = new WeakMap<ObjectStorage, Map<SqlDriver, () => void>>();
-
-const buffers = new WeakMap<ObjectStorage, Buffered>();
+const sharedByStorage = new WeakMap<ObjectStorage, Shared>();
 
 /** The storages that a broker uses. */
 const used = new WeakSet<ObjectStorage>();
@@ -74,13 +77,13 @@ export class ObjectDriver implements SqlDriver {
   /** For rare statements without flags. They empty the whole buffer. */
   readonly prepare: Prepare;
   readonly #storage: ObjectStorage;
-  readonly #buffer: Buffered;
+  readonly #shared: Shared;
 
   constructor(storage: ObjectStorage) {
     this.#storage = storage;
-    this.#buffer = bufferOf(storage);
-    this.replacements = this.#buffer.replacements;
-    this.using = this.#buffer.using;
+    this.#shared = sharedOf(storage);
+    this.replacements = this.#shared.buffer.replacements;
+    this.using = this.#shared.buffer.using;
     this.prepare = this.using(JOBS | LEASES | SEEN | QUEUES | RECOUNTS);
   }
 
@@ -90,9 +93,9 @@ export class ObjectDriver implements SqlDriver {
   }
 
   transaction<T>(fn: () => T): T {
-    const result = this.#buffer.transaction(fn);
-    commits.set(this.#storage, (commits.get(this.#storage) ?? 0) + 1);
-    for (const [driver, listener] of listeners.get(this.#storage) ?? []) {
+    const result = this.#shared.buffer.transaction(fn);
+    this.#shared.commits += 1;
+    for (const [driver, listener] of this.#shared.listeners) {
       // Not at once, because this may be a part of the caller's transaction, which can still roll back.
       if (driver !== this) queueMicrotask(listener);
     }
@@ -101,32 +104,34 @@ export class ObjectDriver implements SqlDriver {
 
   /** Lets the statements share one read of the buffer. */
   snapshot<T>(fn: () => T): T {
-    return this.#buffer.transaction(fn);
+    return this.#shared.buffer.transaction(fn);
   }
 
   onOtherCommit(listener: () => void): () => void {
-    const all = listeners.get(this.#storage) ?? new Map<SqlDriver, () => void>();
-    listeners.set(this.#storage, all.set(this, listener));
-    return () => all.delete(this);
+    const { listeners } = this.#shared;
+    listeners.set(this, listener);
+    return () => listeners.delete(this);
   }
 
   otherCommits(): number {
-    return commits.get(this.#storage) ?? 0;
+    return this.#shared.commits;
   }
 
   close(): void {}
 }
 
-function bufferOf(storage: ObjectStorage): Buffered {
-  const buffer =
-    buffers.get(storage) ??
-    withBuffer({
+function sharedOf(storage: ObjectStorage): Shared {
+  const shared = sharedByStorage.get(storage) ?? {
+    buffer: withBuffer({
       // The storage caches prepared statements by their text.
       prepare: (text) => statementOf((...params) => storage.sql.exec(text, ...params).toArray()),
       transaction: (fn) => storage.transactionSync(fn),
-    });
-  buffers.set(storage, buffer);
-  return buffer;
+    }),
+    listeners: new Map(),
+    commits: 0,
+  };
+  sharedByStorage.set(storage, shared);
+  return shared;
 }
 
 const TROUBLES: readonly (readonly [string, SqlTrouble])[] = [

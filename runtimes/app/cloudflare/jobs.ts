@@ -12,7 +12,7 @@ import { pokingHost } from "./drains/poking_host.ts";
 import { type ConnectUrl, type WorkersHost, workersHost } from "./host.ts";
 import { type ChooseRehearsed, rehearse } from "./rehearsal/rehearse.ts";
 
-const partsByJobs = new WeakMap<BaseJobs, JobsParts<WorkersHost>>();
+type JobsWithParts = BaseJobs & { readonly workersParts?: JobsParts<WorkersHost> };
 
 export function workersJobs(
   options: GivenOptions,
@@ -28,12 +28,12 @@ export function workersJobs(
     envContext,
   );
   if (!parts.settings.patchFetch) unpatchFetch();
-  partsByJobs.set(parts.jobs, parts);
-  return parts.jobs;
+  // Not enumerable, because printed jobs would otherwise show their settings.
+  return Object.defineProperty(parts.jobs, "workersParts", { value: parts });
 }
 
 export function partsOf(jobs: BaseJobs): JobsParts<WorkersHost> {
-  const parts = partsByJobs.get(jobs);
+  const parts = (jobs as JobsWithParts | undefined)?.workersParts;
   if (parts !== undefined) return parts;
   throw new InvalidOptionError("Invalid jobs: expected the object that createJobs returns");
 }

@@ -8,8 +8,11 @@ import type { Delivery } from "../../broker.ts";
 import { UNDO_HEADER } from "../../define/checked.ts";
 import type { AsyncContext } from "../../platform.ts";
 
-/** The values of the async context under which code works for an undo. */
-const undoStores = new WeakSet<object>();
+/** The value of the async context while code works for an undo. */
+interface UndoStore {
+  readonly isForUndo: boolean;
+}
+
 /** Remembered here, because `enqueueSync` has no platform. Unset until the first undo. */
 let undoContext: AsyncContext | undefined;
 
@@ -18,13 +21,16 @@ export function isUndoJob({ headers }: Pick<Delivery, "headers">): boolean {
 }
 
 export function isInUndo(): boolean {
-  return undoStores.has(undoContext?.getStore() as object);
+  return (undoContext?.getStore() as UndoStore | undefined)?.isForUndo === true;
 }
 
 /** Calls `work` for an undo. `store` becomes the value of the async context. */
-export function runForUndo<T>(context: AsyncContext | undefined, store: object, work: () => T): T {
+export function runForUndo<T>(
+  context: AsyncContext | undefined,
+  work: () => T,
+  store: UndoStore = { isForUndo: true },
+): T {
   if (context === undefined) return work();
   undoContext = context;
-  undoStores.add(store);
   return context.run(store, work);
 }

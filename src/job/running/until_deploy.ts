@@ -4,17 +4,21 @@ import type { JobContext } from "./job_context.ts";
 /** The least time after which the job is tried again, in milliseconds. */
 const AGAIN_MS = 10_000;
 
-const verdicts = new WeakSet<Verdict>();
+type DeployWait = Verdict & { readonly waitsForDeploy: true };
 
 /** Returns the verdict for a job that only a worker with other code can run. It costs no attempt. */
-export function untilDeploy({ budget }: Pick<JobContext, "budget">, error?: string): Verdict {
+export function untilDeploy({ budget }: Pick<JobContext, "budget">, error?: string): DeployWait {
   const delayMs = Math.max(AGAIN_MS, budget?.waiting.unawaitedDelayMs ?? 0);
-  const verdict: Verdict = { kind: "retry", delayMs, isFree: true, ...(error !== undefined && { error }) };
-  verdicts.add(verdict);
-  return verdict;
+  return {
+    kind: "retry",
+    delayMs,
+    isFree: true,
+    waitsForDeploy: true,
+    ...(error !== undefined && { error }),
+  };
 }
 
-/** True if {@linkcode untilDeploy} has returned this verdict. */
+/** True for a verdict of {@linkcode untilDeploy}. */
 export function waitsForDeploy(verdict: Verdict): boolean {
-  return verdict.kind === "retry" && verdicts.has(verdict);
+  return "waitsForDeploy" in verdict;
 }

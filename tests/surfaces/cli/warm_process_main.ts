@@ -44,7 +44,14 @@ for await (const line of console) {
   process.chdir(request.cwd);
   input = request.input;
   const shell = bunShell();
-  const context = { shell, io, platform: shell.platform, env: process.env, atSecondSignal: () => () => {} };
+  const context = {
+    shell,
+    io,
+    platform: shell.platform,
+    env: process.env,
+    loaded: {},
+    atSecondSignal: () => () => {},
+  };
   const code = await runCommand(COMMANDS, request.args, context);
   forgetWorkers();
   // The test may delete its folder now.

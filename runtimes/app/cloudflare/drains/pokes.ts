@@ -18,14 +18,6 @@ const FURTHER_GAP_MS = 500;
 const LATE_MS = 1_000;
 const FAILED = `Could not poke the object of EDDY_DRAINS, so jobs wait for the next cron. ${BINDING_FIX}`;
 
-interface LocalObject {
-  readonly name: string;
-  poke(queues?: readonly string[]): void;
-}
-
-/** The objects in this isolate, by their events. Their own handlers poke them without a request. */
-export const localObjects: WeakMap<object, LocalObject> = new WeakMap();
-
 const muted = envContext("mutedPokes");
 
 /** Runs work whose changes poke no object, even after an `await`. Its jobs wait for the next drain. */
@@ -57,7 +49,7 @@ export class Pokes {
   plan(role: Role, queue?: string, isReady = false): void {
     if (muted?.getStore()) return;
     const name = objectName(this.#host.settings, role);
-    const local = localObjects.get(objectContext?.getStore() as object);
+    const local = (objectContext?.getStore() as ObjectEvents | undefined)?.localObject;
     if (local?.name === name) return local.poke(queue === undefined ? undefined : [queue]);
     const planned: Planned = this.#planned.get(name) ?? { at: -Infinity, queues: new Set() };
     this.#planned.set(name, planned);

@@ -13,7 +13,7 @@ import { objectContext } from "../../../cloudflare/objects/shared/events.ts";
 import type { ObjectContext } from "../../../cloudflare/types.ts";
 import type { WorkersHost } from "../host.ts";
 import type { Poke } from "./binding.ts";
-import { localObjects, Pokes, withoutPokes } from "./pokes.ts";
+import { Pokes, withoutPokes } from "./pokes.ts";
 import { firstRole, nextRoles, objectName, queuesOf, type Role, withSlotsOf } from "./roles.ts";
 
 export class RoleDrains {
@@ -56,10 +56,10 @@ export class RoleDrains {
         : undefined,
     });
     if (role === undefined) return;
-    localObjects.set(this.drains.events, {
+    this.drains.events.localObject = {
       name: objectName(settings, role),
       poke: (named) => this.drains.poke(named),
-    });
+    };
   }
 
   poked(depth: number | undefined, { queues, readyQueue, except = [], dueInMs }: Poke = {}): void {

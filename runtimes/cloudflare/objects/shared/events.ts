@@ -18,7 +18,14 @@ const MAX_DEPTH = 10;
 /** Holds the events of the object in which a handler runs. */
 export const objectContext = envContext("object");
 
+interface LocalObject {
+  readonly name: string;
+  poke(queues?: readonly string[]): void;
+}
+
 export class ObjectEvents implements LimitRenewal {
+  /** Set if the object runs drains. Its own handlers poke it without a request. */
+  localObject: LocalObject | undefined;
   onRenewed: (() => void) | undefined;
   /** Called after `onRenewed`, if the event was asked for. */
   onGranted: (() => void) | undefined;
