@@ -44,7 +44,7 @@ describe("imports", () => {
     expect(reachedFrom(all).filter((path) => !path.startsWith("src/"))).toEqual([]);
   });
 
-  test("of the cron library are only reached through eddy/schedules", () => {
+  test("of the cron library are only reached through schedules()", () => {
     const entries = ["src/mod.ts", "src/http/mod.ts", "runtimes/cloudflare/mod.ts", "runtimes/cli/main.ts"];
     expect(reachedFrom(entries)).not.toContain("src/schedules/times.ts");
     expect(reachedFrom(["src/schedules/mod.ts"])).toContain("src/schedules/times.ts");
@@ -115,23 +115,19 @@ describe("imports", () => {
     expect(circlesIn(imports)).toEqual([]);
   });
 
-  test("between the folders of src follow the order in how-eddy-works.md, also for types", () => {
+  test("between the folders of src go down the layers of how-eddy-works.md, also for types", () => {
     // The files directly in src count as one folder. Only the public module imports from everywhere.
     const folderOf = (path: string): string => dirname(path).split("/").slice(0, 2).join("/");
     const imports = new Map<string, string[]>();
     for (const source of sources.filter(({ path }) => room(path) === "src" && path !== "src/mod.ts")) {
       const own = folderOf(source.path);
-      // The few imports of compat have a test of their own.
-      const folders = source.imports
-        .map((one) => folderOf(target(source, one)))
-        .filter((one) => one !== "src/compat");
+      const folders = source.imports.map((one) => folderOf(target(source, one)));
       imports.set(own, [...new Set([...(imports.get(own) ?? []), ...folders.filter((one) => one !== own)])]);
     }
     expect(imports.get("src/worker")).toContain("src/job");
-    const order =
-      "src port util loop define job workflow worker schedules producer doctor partitions move compat http".split(
-        " ",
-      );
+    const page = readFileSync(join(ROOT, "docs/contributing/how-eddy-works.md"), "utf8");
+    const [listing] = /^src\/.*?^adapters\//ms.exec(page);
+    const order = ["src", "port", ...listing.match(/(?<=^ {2})\w+(?=\/)/gm)];
     const rankOf = (folder: string): number => order.indexOf(folder.replace("src/", ""));
     const upwards = [...imports].flatMap(([from, all]) =>
       all
@@ -209,26 +205,10 @@ describe("the loop", () => {
   });
 });
 
-test("current code imports compat only to export it, for job.step, and to take over old schedules", () => {
-  const isCompat = (path: string): boolean => /\/compat(\/|\.ts$)/.test(path);
-  const importers = sources.filter(
-    (source) =>
-      room(source.path) !== "tests" &&
-      !isCompat(source.path) &&
-      source.imports.some((one) => isCompat(target(source, one))),
-  );
-  expect(importers.map(({ path }) => path).sort()).toEqual([
-    "runtimes/testing.ts",
-    "runtimes/cloudflare/mod.ts",
-    "src/integrations/telemetry/opentelemetry.ts",
-    "src/mod.ts",
-    "src/schedules/adopt.ts",
-    "src/schedules/editor.ts",
-    "src/schedules/manager.ts",
-    "src/schedules/mod.ts",
-    "src/schedules/worker_schedules.ts",
-    "src/worker/active_job.ts",
-  ]);
+test("nothing is deprecated, and no folder is called compat", () => {
+  const product = sources.filter(({ path }) => room(path) !== "tests");
+  expect(product.filter(({ text }) => text.includes("@deprecated")).map(({ path }) => path)).toEqual([]);
+  expect(sources.map(({ path }) => path).filter((path) => /\bcompat\b/.test(path))).toEqual([]);
 });
 
 describe("the walls", () => {
@@ -273,9 +253,7 @@ describe("the walls", () => {
   test("keep the producer, the worker and workflows out of that kit", () => {
     const loaded = reachedFrom(["adapters/kit/core.ts", "adapters/kit/mod.ts"], "loads");
     expect(loaded).toContain("src/errors.ts");
-    expect(loaded.filter((path) => /^src\/(producer|doctor|worker|workflow|compat)\//.test(path))).toEqual(
-      [],
-    );
+    expect(loaded.filter((path) => /^src\/(producer|doctor|worker|workflow)\//.test(path))).toEqual([]);
   });
 
   test("keep brokers, apps and commands out of the shim", () => {

@@ -119,14 +119,3 @@ test("source files that are named exist", async () => {
   );
   expect(missing).toEqual([]);
 });
-
-test("only docs/reference/upgrading.md has programs with job.step and its waits", () => {
-  const teaching = pages.filter(({ blocks }) =>
-    blocks.some(
-      ({ language, body }) => language === "ts" && /\bjob\.(step|sleep|waitFor|invoke)\b/.test(body),
-    ),
-  );
-  expect(teaching.map(({ path }) => path).filter((path) => path !== "docs/reference/upgrading.md")).toEqual(
-    [],
-  );
-});

@@ -103,8 +103,6 @@ describe("tidiness", () => {
     ];
     const dead = sources
       .filter(({ path }) => !path.endsWith(".test.ts") && !imported.has(path))
-      // The compiler reads these as a folder.
-      .filter(({ path }) => !path.startsWith("tests/upgrades/programs/"))
       // Files that are loaded by name: scripts, programs in the README, and processes that tests start.
       .filter(
         ({ path }) =>

@@ -1,7 +1,7 @@
 /** Tests that package.json's version is new, and that every copy of it agrees. */
 import { expect, test } from "bun:test";
-import { globSync, readdirSync, readFileSync } from "node:fs";
-import { basename, join } from "node:path";
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
 import { VERSION } from "../../runtimes/cli/version.ts";
 
@@ -35,8 +35,6 @@ test("the changelog begins with this version", () => {
   expect(next).toEqual({ version: manifest.version, commit: "unreleased" });
 });
 
-test("the version is higher than that of every frozen API report", () => {
-  const reports = readdirSync(join(ROOT, "tools/api/reports")).map((name) => basename(name, ".txt"));
-  expect(reports.toSorted()).toEqual([...releases.map(({ commit }) => commit), "unreleased"].toSorted());
+test("the version is higher than that of every release", () => {
   expect(releases.filter(({ version }) => Bun.semver.order(version, manifest.version) >= 0)).toEqual([]);
 });

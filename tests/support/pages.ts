@@ -44,7 +44,7 @@ export function pageAt(path: string): Page {
   return page;
 }
 
-function blocksOf(text: string): CodeBlock[] {
+export function blocksOf(text: string): CodeBlock[] {
   const fence = /^```(\S*)\n([\s\S]*?)^```$(?:\n\n```text\n([\s\S]*?)^```$)?/gm;
   return [...text.matchAll(fence)].map(({ 1: language = "", 2: body = "", 3: output, index }) => {
     const section = [...text.slice(0, index).matchAll(/^## (.+)/gm)].at(-1)?.[1] ?? "";

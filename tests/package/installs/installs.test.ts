@@ -5,7 +5,6 @@ import { cp, symlink } from "node:fs/promises";
 import { $ } from "bun";
 import { agentsFile } from "../../../runtimes/cli/init/agents_file.ts";
 import { VERSION } from "../../../runtimes/cli/version.ts";
-import moved from "../../../tools/moved_pages.json";
 import { cleanEnv, ROOT } from "../../hosts/inside/process.ts";
 import { scratch } from "../../surfaces/cli/process.ts";
 
@@ -76,7 +75,6 @@ test.each([...commands, "bun add GIT_URL && bun pm trust eddy && bun install"])(
     await run(command.replaceAll("GIT_URL", gitUrl));
     // The dashboard's script differs with the version of Bun that built it.
     await run(`diff -r -x assets.js node_modules/eddy/dist '${repository.file("dist")}'`);
-    await run(`cd node_modules/eddy/docs && ls ${Object.keys(moved).join(" ")}`);
 
     const eddy = command.startsWith("bun") ? "bun --bun eddy" : "node_modules/.bin/eddy";
     expect(await run(`${eddy} enqueue greetings '{"name":"Ada"}' && ${eddy} drain`)).toContain("Hello, Ada!");
