@@ -1,6 +1,6 @@
 /**
  * Handles the due records of one queue, beside its consumer. It makes no request unless a claim's reply shows
- * that one is due. This class knows those of runs and paused keys. `eddy/schedules` adds schedules.
+ * that one is due. This class knows those of runs and paused keys. `keeper.ts` adds schedules.
  *
  * @module
  */
