@@ -1,7 +1,6 @@
 /**
- * Measures the object of `EDDY_DRAINS` beside a plain cron and a consumer object, in workerd with the free
- * plan's rules, four slots and a broker that is 10 ms away: `bun bench/programs/object_drains.ts [BROKERS]
- * [RUNNERS]`.
+ * Measures the object of `EDDY_DRAINS` beside a plain cron, in workerd with the free plan's rules, four slots
+ * and a broker that is 10 ms away: `bun bench/programs/object_drains.ts [BROKERS] [RUNNERS]`.
  *
  * @module
  */
@@ -13,7 +12,6 @@ type Kind = "Redis" | "NATS";
 
 const RUNNERS: Readonly<Record<string, Record<string, string>>> = {
   EDDY_DRAINS: { EDDY_DRAINS: "EddyQueue" },
-  consumerObject: { CONSUMER: "Consumer" },
   cron: {},
 };
 /** 23 jobs a minute are a million a month. */

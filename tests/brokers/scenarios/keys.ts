@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Job, queue, type Run } from "../../../src/mod.ts";
+import { queue } from "../../../src/mod.ts";
 import type { Scenario } from "./scenario.ts";
 import { untilIn, untilTrue } from "./waits.ts";
 
@@ -119,33 +119,30 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
       ],
     },
   },
-  ...(["job", "run"] as const).map(
-    (kind): Scenario => ({
-      name: `a ${kind} keeps its steps and its signals while its key is paused`,
-      app: ({ record }) => {
-        const imports = queue(`tenant-${kind}s`);
-        const work = async (job: Pick<Job, "step" | "waitFor"> | Run): Promise<string> => {
-          await job.step("first", () => record("began"));
-          const value = await job.waitFor("go");
-          await job.step("second", () => record(value));
-          return "imported";
-        };
-        return {
-          queues: [kind === "job" ? imports.handle(work, { keepDone: {} }) : imports.workflow(work)],
-          async start(producer) {
-            await producer.enqueue(imports, null, { id: "T-1", key: "ada" });
-            await untilIn("delayed", producer, imports, "T-1");
-            await producer.pauseKey(imports, "ada", { for: "1h" });
-            await producer.signal(imports, "T-1", "go", "signalled");
-            await untilIn("delayed", producer, imports, "T-1");
-            record("paused");
-            await producer.resumeKey(imports, "ada");
-          },
-        };
-      },
-      expected: { recorded: ["began", "paused", "signalled"], results: { "T-1": "imported" } },
-    }),
-  ),
+  {
+    name: "a run keeps its steps and its signals while its key is paused",
+    app: ({ record }) => {
+      const imports = queue("tenant-runs").workflow(async (run) => {
+        await run.step("first", () => record("began"));
+        const value = await run.waitFor("go");
+        await run.step("second", () => record(value));
+        return "imported";
+      });
+      return {
+        queues: [imports],
+        async start(producer) {
+          await producer.enqueue(imports, null, { id: "T-1", key: "ada" });
+          await untilIn("delayed", producer, imports, "T-1");
+          await producer.pauseKey(imports, "ada", { for: "1h" });
+          await producer.signal(imports, "T-1", "go", "signalled");
+          await untilIn("delayed", producer, imports, "T-1");
+          record("paused");
+          await producer.resumeKey(imports, "ada");
+        },
+      };
+    },
+    expected: { recorded: ["began", "paused", "signalled"], results: { "T-1": "imported" } },
+  },
   {
     name: "a debounced job takes over the deadline of the one that it replaces",
     app: ({ record }) => {

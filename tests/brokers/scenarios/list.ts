@@ -52,32 +52,31 @@ export const SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [1, 1, 1] },
   },
   {
-    name: "parallel steps keep their results, follow-ups and caught errors over a retry",
+    name: "parallel steps keep their results and a caught error while one of them is retried",
     app: ({ record, echoUrl }) => {
-      const trips = queue("trips");
-      const tickets = queue<string>("tickets");
-      const handler = trips.handle(
-        async (job) => {
+      const tickets = queue<string>("tickets").handle((job) => record(job.body));
+      const trips = queue("trips").workflow(
+        async (run) => {
           const decline = () => {
             record("card");
-            throw new RangeError("declined");
+            throw new PermanentError("declined");
           };
-          await job.step("card", decline).catch((error) => record(error instanceof RangeError));
+          const failure = await run.step("card", decline).catch((error) => error.message);
           const book = (leg: string) =>
-            job.step("book", async () => {
+            run.step(`book ${leg}`, async ({ attempt }) => {
               const booked = await (await fetch(echoUrl, { method: "POST", body: leg })).text();
-              await job.enqueue(tickets, `${booked} ${job.attempt}`);
-              if (leg === "back" && job.attempt === 1) throw new Error("sold out");
-              return booked;
+              if (leg === "back" && attempt === 1) throw new Error("sold out");
+              return `${booked} ${attempt}`;
             });
-          record(await Promise.all(["out", "back"].map(book)));
+          for (const ticket of await Promise.all(["out", "back"].map(book)))
+            await run.enqueue(tickets, ticket);
+          return failure.includes("declined");
         },
         { backoff },
       );
-      const queues = [handler, tickets.handle((job) => record(job.body))];
-      return { queues, start: (producer) => producer.enqueue(trips, null) };
+      return { queues: [trips, tickets], start: (producer) => producer.enqueue(trips, null, { id: "T-1" }) };
     },
-    expected: { recorded: ["card", true, true, ["out", "back"], "out 1", "back 2"] },
+    expected: { recorded: ["card", "out 1", "back 2"], results: { "T-1": true } },
   },
   {
     name: "jobs that fail for good become dead letters, and others go on",
@@ -169,7 +168,7 @@ export const SCENARIOS: readonly Scenario[] = [
           const earliestAt = job.enqueuedAt + Math.floor(job.body / 2) * 200;
           record(Date.now() >= earliestAt ? job.body : "too early");
         },
-        { limits: { rate: { jobs: 2, perMs: 200 } } },
+        { limits: { rate: { jobs: 2, per: 200 } } },
       );
       return { queues: [handler], start: (producer) => producer.enqueueMany(calls, jobsOf(numbers(6))) };
     },
@@ -190,25 +189,6 @@ export const SCENARIOS: readonly Scenario[] = [
       return { queues: [handler], start: (producer) => producer.enqueueMany(changes, jobs) };
     },
     expected: { recorded: ["create", "create", "update", "delete"] },
-  },
-  {
-    name: "a finished step is not repeated, and the result is kept",
-    app: ({ record }) => {
-      const parcels = queue("parcels");
-      const handler = parcels.handle(
-        async (job) => {
-          const payment = await job.step("charge", () => {
-            record("charged");
-            return "payment-1";
-          });
-          if (job.attempt === 1) throw new Error("the carrier is busy");
-          return { payment, attempt: job.attempt };
-        },
-        { backoff, keepDone: {} },
-      );
-      return { queues: [handler], start: (producer) => producer.enqueue(parcels, null, { id: "A-1" }) };
-    },
-    expected: { recorded: ["charged"], results: { "A-1": { payment: "payment-1", attempt: 2 } } },
   },
   {
     name: "only the attempt that succeeds enqueues its follow-ups in another queue",
@@ -286,15 +266,15 @@ export const SCENARIOS: readonly Scenario[] = [
         if (job.body === "body") await job.enqueue(invoices, "");
         if (job.body === "option") await job.enqueue(invoices, "x", { delay: 1.5 });
         if (job.body === "size") await job.enqueue(invoices, "x".repeat(300_000));
-        if (job.body === "step") await job.step("render", () => "x".repeat(300_000));
+        if (job.body === "progress") job.progress("x".repeat(300_000));
       });
       return {
         queues: [handler],
-        start: (producer) => producer.enqueueMany(sales, jobsOf(["body", "option", "size", "step"])),
+        start: (producer) => producer.enqueueMany(sales, jobsOf(["body", "option", "size", "progress"])),
       };
     },
     expected: {
-      recorded: ["body", "option", "size", "step"],
+      recorded: ["body", "option", "size", "progress"],
       dead: ["InvalidBodyError", "InvalidOptionError", "TooLargeError", "TooLargeError"].map((error) => ({
         attempts: 1,
         error,

@@ -30,12 +30,12 @@ export const LOOKUP_SCENARIOS: readonly Scenario[] = [
     },
   },
   {
-    name: "a sleeping job is found with its progress, and is cancelled",
+    name: "a job that waits for its retry is found with its progress, and is cancelled",
     app: ({ record }) => {
       const backups = queue("backups");
-      const handler = backups.handle(async (job) => {
+      const handler = backups.handle((job) => {
         job.progress({ files: 3 });
-        await job.sleep("night", "8h");
+        job.retry({ delay: "8h" });
       });
       return {
         queues: [handler],
@@ -51,19 +51,19 @@ export const LOOKUP_SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [{ files: 3 }, "delayed", "gone"] },
   },
   {
-    name: "a job that has not started is found, gets a signal, and is run now",
+    name: "a run that has not started is found, gets a signal, and is run now",
     app: ({ record }) => {
       const offers = queue("offers");
       return {
-        queues: [offers.handle(async (job) => record(await job.waitFor("answer")))],
+        queues: [offers.workflow((run) => run.waitFor("answer"))],
         async start(producer) {
-          const { id } = await producer.enqueue(offers, null, { delay: "1h" });
+          const { id } = await producer.enqueue(offers, null, { id: "O-1", delay: "1h" });
           record((await producer.find(offers, id))?.state);
           record(await producer.signal(offers, id, "answer", "yes"));
           await producer.runNow(offers, id);
         },
       };
     },
-    expected: { recorded: ["delayed", "delivered", "yes"] },
+    expected: { recorded: ["delayed", "delivered"], results: { "O-1": "yes" } },
   },
 ];

@@ -1,6 +1,5 @@
 /** Runs scenarios on Bun, and compares their outcomes. */
 import { describe, expect, test } from "bun:test";
-import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import type { Broker } from "../../../src/mod.ts";
 import { type Mode, play } from "./play.ts";
 import type { Progress, Scenario } from "./scenario.ts";
@@ -32,8 +31,7 @@ export function testScenarios(
   describe(`on ${store}, in ${mode}`, () => {
     for (const scenario of scenarios) {
       test(scenario.name, async () => {
-        const deps = { broker: await connect(), platform: bunPlatform() };
-        expectOutcome(scenario, await play(scenario, mode, deps, echo.url.href));
+        expectOutcome(scenario, await play(scenario, mode, await connect(), echo.url.href));
       });
     }
   });

@@ -7,30 +7,6 @@ import type { Mutant } from "./mutant.ts";
 
 export const WORKERS: readonly Mutant[] = [
   {
-    name: "workers-poke-starts",
-    loses: "an enqueue starts a consumer's object that was never started",
-    file: "runtimes/cloudflare/objects/consumer_object.ts",
-    search: "if (on !== true) await this.#storage.put(ON, true);",
-    replace: "if (on !== true) return;",
-    tests: ["tests/hosts/workers/no_cron.test.ts"],
-  },
-  {
-    name: "workers-stopped-stays",
-    loses: "a consumer's object that was stopped is started on purpose only",
-    file: "runtimes/cloudflare/objects/consumer_object.ts",
-    search: "if (on === false) return;",
-    replace: "",
-    tests: ["tests/hosts/workers/no_cron.test.ts"],
-  },
-  {
-    name: "workers-poke-kept-back",
-    loses: "the call of the consumer's object is one of the invocation's requests",
-    file: "runtimes/cloudflare/invocations.ts",
-    search: "requests - POKE_REQUESTS",
-    replace: "requests",
-    tests: ["tests/hosts/workers/poking.test.ts"],
-  },
-  {
     name: "workers-own-connection",
     loses: "no invocation uses the connection of another",
     file: "runtimes/cloudflare/invocation_broker.ts",

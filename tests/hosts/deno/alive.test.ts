@@ -14,7 +14,8 @@ async function run(program: string): Promise<{ out: string; code: number }> {
   return { out, code: await child.exited };
 }
 
-const PLATFORM = 'import { denoPlatform } from "./runtimes/deno/mod.ts"; const platform = denoPlatform();';
+const PLATFORM =
+  'import { denoPlatform } from "./runtimes/platform/deno.ts"; const platform = denoPlatform();';
 
 test("the process waits for a promise that nothing else keeps alive", async () => {
   const { out, code } = await run(`${PLATFORM}

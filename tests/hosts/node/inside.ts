@@ -5,7 +5,7 @@
  */
 import process from "node:process";
 import { test } from "node:test";
-import { nodePlatform } from "../../../runtimes/node/mod.ts";
+import { nodePlatform } from "../../../runtimes/platform/node.ts";
 import { type Runner, registerConformance } from "../inside/conformance.ts";
 import { registerPlatform } from "../inside/platform.ts";
 

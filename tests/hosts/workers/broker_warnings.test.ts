@@ -43,19 +43,3 @@ test.each([
   },
   60_000,
 );
-
-test("an object's drain also finds the log of defineWorker", async () => {
-  const workerd = await Workerd.start({
-    entry: join(import.meta.dir, "broker_warnings_worker.ts"),
-    bindings: { EDDY_BROKER: nats.url, IN_WORKER: "1" },
-    objects: { EDDY_DRAINS: "EddyQueue" },
-    flags: ["nodejs_compat"],
-  });
-  try {
-    await workerd.json("/", { method: "POST" });
-    await until("the drain is logged", async () => (await workerd.json("/")).drained > 0);
-    expect(await workerd.json("/")).toMatchObject({ done: 1, drained: 1 });
-  } finally {
-    await workerd.stop();
-  }
-}, 60_000);

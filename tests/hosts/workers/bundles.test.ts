@@ -22,7 +22,7 @@ const ROOT = resolve(import.meta.dir, "../../..");
 
 /** `createJobs` has the client of Durable Objects, which names the capabilities of SQLite. */
 const OF_EXAMPLES = ["examples", "runtimes/app", "adapters/sqlite", "src/http/dashboard"];
-const WORKERS = ["examples", "templates", "tests/upgrades/older", "tests/hosts/workers/cron_only_worker.ts"];
+const WORKERS = ["examples", "templates", "tests/hosts/workers/cron_only_worker.ts"];
 
 /** Has the built package, which is what users bundle, and copies of the Workers that import it. */
 let scratch: string;
@@ -157,12 +157,8 @@ const EXAMPLES: readonly Expected[] = [
   {
     name: "a Worker with Redis that serves no HTTP",
     config: () => configFor("tests/hosts/workers/cron_only_worker.ts"),
-    rooms: [...CORE, ...REDIS, "tests/hosts"],
-  },
-  {
-    name: "a Worker with objects alone",
-    config: () => "tests/upgrades/older/workers_object/wrangler.toml",
-    rooms: [...CORE, ...HTTP, "adapters/sqlite", "tests/upgrades"],
+    // `jobs.cron` uses the API's check of tokens.
+    rooms: [...CORE, ...REDIS, "runtimes/app", "adapters/sqlite", "src/http", "tests/hosts"],
   },
   {
     name: "a Worker with Cloudflare Queues",
@@ -247,8 +243,8 @@ function variant(name: string, change: (source: string) => string): string {
   return file(`${name}.jsonc`);
 }
 
-/** The templates have Redis and objects too. */
-const SAMPLE = EXAMPLES.filter(({ name }) => !/Redis$|Redis on|objects/.test(name));
+/** The templates have Redis too. */
+const SAMPLE = EXAMPLES.filter(({ name }) => !/Redis$|Redis on/.test(name));
 
 const kilobytes = (bytes: number) => `${(bytes / 1000).toFixed(1)} kB`;
 
@@ -267,8 +263,7 @@ describe("wrangler deploy --dry-run", () => {
 
 test("in the minified template, a step's saved error keeps its class and name through a deploy", async () => {
   const source = (classes: string[]) => `
-    import { queue } from "eddy";
-    import { createJobs, createQueueObject } from "eddy/workers";
+    import { createJobs, createQueueObject, queue } from "eddy/workers";
     class Named extends Error { name = this.constructor.name; }
     ${classes.map((name) => `class ${name} extends Named {}`).join("\n")}
     const payments = queue("payments").handle(async (job) => {

@@ -14,15 +14,12 @@ export const FREE_REQUESTS = 50;
 
 /** The bindings for a Redis. */
 export function toRedis({ gateway }: RedisOverHttp, token = gateway.token): Record<string, string> {
-  return { REDIS_URL: gateway.url, REDIS_TOKEN: token };
+  return { EDDY_BROKER: gateway.url, EDDY_BROKER_TOKEN: token };
 }
 
-/**
- * Starts one of the Workers in this folder, with a consumer's object, the bindings for a broker, and a sink
- * for its handlers.
- */
+/** Starts one of the Workers in this folder, with the bindings for a broker, and a sink for its handlers. */
 export function startConsuming(
-  file: "remote_worker.ts" | "no_cron_worker.ts" | "nats_timed_worker.ts",
+  file: "remote_worker.ts" | "nats_timed_worker.ts",
   broker: Readonly<Record<string, string>>,
   sink: Bun.Server<undefined>,
   more: Partial<WorkerdOptions> = {},
@@ -30,7 +27,6 @@ export function startConsuming(
   return Workerd.start({
     entry: resolve(import.meta.dir, file),
     bindings: { ...broker, SINK_URL: sink.url.origin, EDDY_TOKEN: TOKEN },
-    objects: { CONSUMER: "Consumer" },
     rules: { requests: FREE_REQUESTS, connections: 6, frozenClock: true },
     ...more,
   });

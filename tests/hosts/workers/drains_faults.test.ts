@@ -181,14 +181,14 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     expect(await statuses()).toMatchObject({ start: "ok", requests: "skipped" });
   });
 
-  test("a consumer object runs its own and other programs' jobs beside a long one", async () => {
+  test("a cron starts other programs' jobs beside a long one", async () => {
     await using broker = await BROKERS[kind]();
-    const vars = { ...ONE_QUEUE, CONSUMER_OPTIONS: '{"idleMs":{"max":3000}}' };
-    await using app = await deploy(broker, { vars, objects: { CONSUMER: "Consumer" } });
+    await using app = await deploy(broker, { vars: ONE_QUEUE });
     const end = app.hold("long");
     await run(app, "long");
     for (let n = 0; n < 60; n++) await run(app, `quick${n}`);
     await enqueueOutside(broker, "outside");
+    expect(await app.workerd.scheduled()).toBe("ok");
     await app.saw("outside");
     end();
     expect(app.repeated()).toEqual([]);
@@ -207,22 +207,6 @@ test("an idle cron takes the three Redis commands of a plain one", async () => {
   }
   expect(await app.call("rows")).toBe(0);
   expect((await commandsOf(broker.redis)) - before).toBe(2 * 3);
-});
-
-test("a busy object's drain outlasts the time of one event, and cuts no job short", async () => {
-  await using broker = await BROKERS.Redis();
-  const wallMs = 15_000;
-  const vars = { ...ONE_QUEUE, CONSUMER_OPTIONS: JSON.stringify({ limits: { wallMs } }) };
-  await using app = await deploy(broker, { vars, objects: { CONSUMER: "Consumer" } });
-  const endsAt = performance.now() + wallMs * 1.2;
-  // Each job ends only after the next has started.
-  for (let n = 0, endLast = () => {}; performance.now() < endsAt; n++) {
-    const end = app.hold(`job${n}`);
-    await run(app, `job${n}`);
-    endLast();
-    endLast = end;
-  }
-  expect(app.repeated()).toEqual([]);
 });
 
 test("each partition has its object, which calls, routes, handlers and crons poke", async () => {
@@ -248,7 +232,7 @@ test("each partition has its object, which calls, routes, handlers and crons pok
 
 test("the doctor fails if the binding names another class", async () => {
   await using broker = await BROKERS.Redis();
-  await using app = await deploy(broker, { objects: { EDDY_DRAINS: "Consumer" } });
+  await using app = await deploy(broker, { objects: { EDDY_DRAINS: "Other" } });
   const { findings } = await doctor(app);
   expect(findings[0]).toMatchObject({
     check: "start",

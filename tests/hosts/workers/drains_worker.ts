@@ -1,12 +1,9 @@
 /** A Worker in the README's form, whose jobs report to a sink. `POST /call` calls a method of its `jobs`. */
-import { env } from "cloudflare:workers";
+import { DurableObject, env } from "cloudflare:workers";
 import postgres from "postgres";
-import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
-import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { metered, takeRows } from "../../../bench/cost/metered_object.ts";
 import { createJobs, every, queue, schedules } from "../../../runtimes/app/workers_nats.ts";
-import { consumerObject } from "../../../runtimes/cloudflare/mod.ts";
 
 const report = async (what) => await (await fetch(`${env.SINK}/${what}`)).text();
 const options = { concurrency: 4, ...JSON.parse(env.HANDLER ?? "{}") };
@@ -56,15 +53,8 @@ export class EddyQueue extends metered(jobs.QueueObject, false) {
   }
 }
 
-export const Consumer = metered(
-  consumerObject({
-    definition: () => jobs.worker(),
-    broker: ({ EDDY_BROKER: url, EDDY_BROKER_TOKEN: token }) =>
-      token ? new RedisBroker({ url, token }) : new NatsBroker({ url }),
-    ...JSON.parse(env.CONSUMER_OPTIONS ?? "{}"),
-  }),
-  false,
-);
+/** A class that runs no drains. */
+export class Other extends DurableObject {}
 
 const OWN_CALLS = {
   rows: () => takeRows().rowsWritten,
@@ -88,7 +78,6 @@ export default {
     if (new URL(request.url).pathname !== "/call") return await dashboard(request);
     const [method, to, ...args] = await request.json();
     const result = await (OWN_CALLS[method] ?? jobs[method])(queues[to], ...args);
-    if (method.startsWith("enqueue")) await env.CONSUMER?.get(env.CONSUMER.idFromName("one")).poke();
     return Response.json(result ?? null);
   },
   scheduled: jobs.scheduled,

@@ -9,7 +9,7 @@ describe("a Worker with only an object", () => {
 
   const startWith = (token: string) =>
     Workerd.start({
-      entry: join(ROOT, "tests/upgrades/older/workers_object/worker.ts"),
+      entry: join(import.meta.dir, "object_only_worker.ts"),
       bindings: token === "" ? {} : { EDDY_TOKEN: token },
       objects: { EDDY_QUEUE: "EddyQueue" },
       rules: { requests: 50, connections: 6, frozenClock: true },
@@ -33,7 +33,6 @@ describe("a Worker with only an object", () => {
       const response = await open.fetch("/v1/queues", { headers: { authorization: "Bearer undefined" } });
       expect(response.status).toBe(503);
       expect(await response.json()).toMatchObject({ code: "not-configured" });
-      expect((await open.fetch("/health")).status).toBe(200);
     } finally {
       await open.stop();
     }

@@ -28,7 +28,7 @@ function worksOffMails(running: () => Workerd): void {
       expect(refused).toBe(kind === "eddyCheckRenewal" ? 1 : 0);
   });
 
-  test("its cron runs next to the consumer", async () => {
+  test("its cron runs next to the object", async () => {
     await enqueueMails(running(), 10);
     expect(await running().scheduled()).toBe("ok");
     await untilEmpty(running());
@@ -36,23 +36,20 @@ function worksOffMails(running: () => Workerd): void {
   });
 }
 
-describe.each([
-  ["examples/workers_redis/worker.ts", { EDDY_DRAINS: "EddyQueue" }],
-  ["tests/upgrades/older/workers_redis.ts", { EDDY_CONSUMER: "EddyConsumer" }],
-])("%s", (entry, objects) => {
+describe("examples/workers_redis", () => {
   let redis: RedisOverHttp;
   let workerd: Workerd;
 
   beforeAll(async () => {
     redis = await startRedisOverHttp();
     workerd = await Workerd.start({
-      entry: join(ROOT, entry),
+      entry: join(ROOT, "examples/workers_redis/worker.ts"),
       bindings: {
         EDDY_BROKER: redis.gateway.url,
         EDDY_BROKER_TOKEN: redis.gateway.token,
         EDDY_TOKEN: TOKEN,
       },
-      objects,
+      objects: { EDDY_DRAINS: "EddyQueue" },
       rules: { requests: 50, connections: 6, frozenClock: true },
     });
   });
@@ -76,19 +73,16 @@ describe.each([
   });
 });
 
-describe.each([
-  ["examples/workers_nats/worker.ts", { EDDY_DRAINS: "EddyQueue" }],
-  ["tests/upgrades/older/workers_nats.ts", { EDDY_CONSUMER: "EddyConsumer" }],
-])("%s", (entry, objects) => {
+describe("examples/workers_nats", () => {
   let nats: NatsServer;
   let workerd: Workerd;
 
   beforeAll(async () => {
     nats = await startNats({ config: 'authorization { token: "nats-token" }' });
     workerd = await Workerd.start({
-      entry: join(ROOT, entry),
+      entry: join(ROOT, "examples/workers_nats/worker.ts"),
       bindings: { EDDY_BROKER: nats.url, EDDY_BROKER_TOKEN: "nats-token", EDDY_TOKEN: TOKEN },
-      objects,
+      objects: { EDDY_DRAINS: "EddyQueue" },
       flags: ["nodejs_compat"],
       rules: { requests: 50, connections: 6, frozenClock: true },
     });
@@ -101,21 +95,18 @@ describe.each([
   worksOffMails(() => workerd);
 });
 
-describe.each([
-  ["examples/workers_postgres/worker.ts", { EDDY_DRAINS: "EddyQueue" }],
-  ["tests/upgrades/older/workers_postgres.ts", { EDDY_CONSUMER: "EddyConsumer" }],
-])("%s", (entry, objects) => {
+describe("examples/workers_postgres", () => {
   let postgres: PostgresServer;
   let workerd: Workerd;
 
   beforeAll(async () => {
     postgres = await startPostgres();
     workerd = await Workerd.start({
-      entry: join(ROOT, entry),
+      entry: join(ROOT, "examples/workers_postgres/worker.ts"),
       bindings: { EDDY_TOKEN: TOKEN },
       // Miniflare refuses an address without a password.
       hyperdrives: { HYPERDRIVE: postgres.url.replace("postgres@", "postgres:any@") },
-      objects,
+      objects: { EDDY_DRAINS: "EddyQueue" },
       flags: ["nodejs_compat"],
       rules: { requests: 50, connections: 6, frozenClock: true },
     });

@@ -13,29 +13,16 @@ const headers = { authorization: "Bearer test" };
 export interface TemplateOptions {
   /** Chooses the template `workers-redis`, with a plain cron. Default: the template `workers`. */
   redis?: { url: string; token: string };
-  /** Adds a consumer object to it. */
-  consumer?: boolean;
+  /** Binds its object as `EDDY_DRAINS`. */
+  drains?: boolean;
   /** More options of `createJobs`. */
   jobs?: Pick<JobsOptions, "budget" | "patchFetch">;
   queues?: number;
+  /** Gives the first queue a workflow instead of a handler. */
+  workflow?: boolean;
   options?: HandlerOptions;
   /** The API responds to a call when this has resolved. */
   onCall?: (path: string) => unknown;
-}
-
-/** `createJobs` has no consumer object, so this replaces the template's entry points. */
-function withConsumer(source: string) {
-  return `import { RedisBroker } from "eddy/adapters/redis";
-import { consumerObject, createWorkersHandler } from "eddy/runtimes/workers";
-${source.replace(/export default .*/, "")}
-const broker = (env) => new RedisBroker({ url: env.EDDY_BROKER, token: env.EDDY_BROKER_TOKEN });
-export class Consumer extends consumerObject({ definition: worker, broker }) {}
-export default createWorkersHandler({
-  definition: worker,
-  broker,
-  token: (env) => env.EDDY_TOKEN,
-  consumer: ({ CONSUMER }) => CONSUMER.get(CONSUMER.idFromName("one")),
-});`;
 }
 
 /** `createJobs` imports its bindings, but the rules count the calls of those that `fetch` gets. */
@@ -47,7 +34,8 @@ export default { fetch: (request, env) => withEnv(env, () => app.fetch(request))
 
 export async function startTemplate({
   redis,
-  consumer,
+  drains,
+  workflow = false,
   jobs = {},
   queues = 1,
   options = {},
@@ -72,29 +60,29 @@ export async function startTemplate({
     readFileSync(join(ROOT, "templates", redis ? "workers-redis" : "workers", file), "utf8");
   const source = [
     read("worker.ts")
-      .replace("queues: [greetings]", "worker")
+      .replace("queues: [greetings]", "queues")
       .replace('plan: "free"', `$&, ...${JSON.stringify(jobs)}`)
       .replaceAll("export ", ""),
-    `import worker from ${JSON.stringify(join(import.meta.dir, "free_plan_worker.ts"))};`,
+    `import { queues } from ${JSON.stringify(join(import.meta.dir, "free_plan_worker.ts"))};`,
     read("index.ts").replace(/import .*worker.ts";/, ""),
   ].join("\n");
   writeFileSync(
     entry,
-    (!redis ? withCountedBindings(source) : consumer ? withConsumer(source) : source)
+    (redis ? source : withCountedBindings(source))
       .replaceAll('"eddy/workers"', JSON.stringify(join(ROOT, "runtimes/app/workers_mod.ts")))
-      .replaceAll('"eddy/app"', JSON.stringify(join(ROOT, "runtimes/app/cloudflare.ts")))
-      .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts"))),
+      .replaceAll('"eddy/app"', JSON.stringify(join(ROOT, "runtimes/app/cloudflare.ts"))),
   );
   const workerd = await Workerd.start({
     entry,
     folder,
     assets: { directory: join(ROOT, "dist/assets"), binding: "EDDY_ASSETS" },
-    objects: consumer ? { CONSUMER: "Consumer" } : redis ? {} : { EDDY_QUEUE: "EddyQueue" },
+    objects: drains ? { EDDY_DRAINS: "EddyQueue" } : redis ? {} : { EDDY_QUEUE: "EddyQueue" },
     rules: { requests: 50, connections: 6, depth: 16, frozenClock: true },
     bindings: {
       EDDY_TOKEN: "test",
       API: api.url.origin,
       QUEUES: `${queues}`,
+      WORKFLOW: workflow ? "true" : "",
       OPTIONS: JSON.stringify(options),
       ...(redis && { EDDY_BROKER: redis.url, EDDY_BROKER_TOKEN: redis.token }),
     },
@@ -102,7 +90,7 @@ export async function startTemplate({
   const get = <T>(path: string) => workerd.json<T>(path, { headers });
   /** Runs the cron, or lets the objects work. */
   const work = async () => {
-    if (!redis || consumer) await Bun.sleep(50);
+    if (!redis || drains) await Bun.sleep(50);
     else if ((await workerd.scheduled()) !== "ok") throw new Error("The cron failed");
   };
   return {

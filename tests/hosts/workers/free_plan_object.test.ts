@@ -5,11 +5,15 @@ import { freePlanCases } from "./free_plan_cases.ts";
 
 freePlanCases("objects", () => ({}));
 
-test("jobs with 60 calls finish, with or without steps, and repeat none", async () => {
-  await using app = await startTemplate({ options: { maxAttempts: 1 } });
-  await app.enqueue([{ calls: 60 }, { calls: 60, perStep: 12, by: "sdk" }]);
+test.each([
+  ["a job", false, { calls: 60 }],
+  ["a run", true, { calls: 60, perStep: 12, by: "sdk" }],
+] as const)("%s with 60 calls finishes, and repeats none", async (_, workflow, body) => {
+  await using app = await startTemplate({ workflow, options: { maxAttempts: 1 } });
+  await app.enqueue([body]);
   expect(await app.finish()).toBe(0);
-  expect([new Set(app.calls).size, app.calls.length]).toEqual([120, 120]);
+  expect(new Set(app.calls).size).toBe(60);
+  expect(app.calls).toHaveLength(60);
 });
 
 test("a job with endless calls that Eddy cannot see dies and says why, and the next ones run", async () => {

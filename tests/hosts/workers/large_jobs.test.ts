@@ -22,7 +22,7 @@ let output = "";
 beforeAll(async () => {
   workerd = await Workerd.start({
     entry: resolve(import.meta.dir, "large_jobs_worker.ts"),
-    objects: { QUEUES: "Queues" },
+    objects: { EDDY_QUEUE: "Queues" },
     output: (text) => {
       output += text;
     },
@@ -37,8 +37,8 @@ const logged = (start: string) => output.split("\n").filter((line) => line.inclu
 /** Runs the large job of this name beside the small ones. Returns its result, or the error of that. */
 async function runBesideSmall(name: string): Promise<unknown> {
   const jobs = [...SMALL.map((id) => ({ id, body: "" })), { id: name, body: BODY }];
-  await call("/producer/enqueueMany", name, jobs);
-  const results = await Promise.all(jobs.map(({ id }) => call("/producer/result", name, id)));
+  await call("/jobs/enqueueMany", name, jobs);
+  const results = await Promise.all(jobs.map(({ id }) => call("/jobs/result", name, id)));
   expect(results.slice(0, -1)).toEqual(SMALL);
   await until("the log has arrived", () => SMALL.every((id) => logged(`${name} ${id}: ran`).length > 0));
   expect(SMALL.map((id) => logged(`${name} ${id}: ran`).length)).toEqual([1, 1, 1, 1, 1]);
@@ -46,11 +46,11 @@ async function runBesideSmall(name: string): Promise<unknown> {
 }
 
 describe("a handler", () => {
-  test("whose step does not fit runs it once, and leaves a dead letter that names the size", async () => {
-    expect(await runBesideSmall("step")).toEqual({
-      threw: expect.stringMatching(RegExp(`TooLargeError: Cannot save the result of step large .* ${SIZE}`)),
+  test("whose progress does not fit runs once, and leaves a dead letter that names the size", async () => {
+    expect(await runBesideSmall("progress")).toEqual({
+      threw: expect.stringMatching(RegExp(`TooLargeError: Cannot save the progress .* ${SIZE}`)),
     });
-    expect(logged("step step: ran")).toHaveLength(1);
+    expect(logged("progress progress: ran")).toHaveLength(1);
   });
 
   test("whose result does not fit loses only that, with a line in the log", async () => {
@@ -73,7 +73,7 @@ describe("a handler", () => {
   });
 });
 
-describe("a job with more appended text than its row takes, as earlier releases left it,", () => {
+describe("a job with more appended text than its row takes", () => {
   const FITTING = `first\n${"語".repeat(200_000)}`;
 
   /** Returns a queue whose lease holds such a job and a small one. The large one has a parent, and a key. */

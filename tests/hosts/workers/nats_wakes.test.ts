@@ -1,11 +1,11 @@
-/** On NATS, jobs continue without waiting for the next poll or the next cron. */
+/** On NATS, jobs continue without waiting for the next cron. */
 import { afterEach, expect, test } from "bun:test";
-import type { ConsumerStatus } from "../../../runtimes/cloudflare/objects/consumer_object.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 import { Workerd } from "../../support/workerd.ts";
 
-const CONSUMER = { CONSUMER: "Consumer" };
+const DRAINS = { EDDY_DRAINS: "EddyQueue" };
+const headers = { authorization: "Bearer token" };
 
 let nats: NatsServer;
 let workerd: Workerd;
@@ -20,7 +20,7 @@ async function start(objects: Record<string, string>, bindings = {}) {
     entry: `${import.meta.dir}/nats_wakes_worker.ts`,
     flags: ["nodejs_compat"],
     objects,
-    bindings: { NATS_URL: nats.url, ...bindings },
+    bindings: { EDDY_BROKER: nats.url, ...bindings },
     rules: { requests: 50, connections: 6, frozenClock: true },
   });
 }
@@ -28,7 +28,7 @@ async function start(objects: Record<string, string>, bindings = {}) {
 const post = (path: string, body: unknown = null) =>
   workerd.json<{ id: string }>(`/v1/queues/${path}`, {
     method: "POST",
-    headers: { authorization: "Bearer token" },
+    headers,
     body: JSON.stringify(body),
   });
 
@@ -38,37 +38,37 @@ const recorded = (count: number) =>
     ({ length }) => length >= count,
   );
 
-test("the consumer wakes at the end of a sleep", async () => {
-  await start(CONSUMER);
+test("the object wakes at the end of a sleep", async () => {
+  await start(DRAINS);
   await post("sleeps/jobs");
   expect(await recorded(1)).toEqual(["slept"]);
 });
 
-test("the consumer wakes for a signal", async () => {
-  await start(CONSUMER);
+test("the object wakes for a signal", async () => {
+  await start(DRAINS);
   const { id } = await post("signals/jobs");
   await eventually(
-    () => workerd.json<ConsumerStatus>("/status"),
-    ({ draining, lastReport }) => !draining && lastReport !== null,
+    () => workerd.json<{ state: string }>(`/v1/queues/signals/jobs/${id}`, { headers }),
+    ({ state }) => state === "delayed",
   );
   await post(`signals/jobs/${id}/signals/go`, "now");
   expect(await recorded(1)).toEqual(["now"]);
 });
 
-test("the consumer wakes for each time of a schedule", async () => {
-  await start(CONSUMER, { SCHEDULED: "true" });
+test("the object wakes for each time of a schedule", async () => {
+  await start(DRAINS, { SCHEDULED: "true" });
   await post("doubles/jobs", 1);
   expect((await recorded(3)).slice(0, 3)).toEqual(["tick", "tick", "tick"]);
 });
 
-test("the consumer wakes when a rate allows the next job", async () => {
-  await start(CONSUMER);
+test("the object wakes when a rate allows the next job", async () => {
+  await start(DRAINS);
   for (const body of [1, 2, 3]) await post("rated/jobs", body);
   expect(await recorded(3)).toEqual([1, 2, 3]);
 });
 
-test("the consumer runs a parent, its children and its follow-ups", async () => {
-  await start(CONSUMER);
+test("the object runs a parent, its children and its follow-ups", async () => {
+  await start(DRAINS);
   await post("parents/jobs");
   expect(await recorded(1)).toEqual([4]);
 });

@@ -45,7 +45,9 @@ test("jobs run only when a cron drains them", async () => {
   console.log(
     `object from outside: 99 jobs in ${reports.length} run(s) of ${reports.map((one) => one.requests).join(", ")} calls`,
   );
-  expect(reports.at(-1)).toMatchObject({ left: 0 });
+  // Only a cron without jobs counts those that are left.
+  await workerd.scheduled();
+  expect((await workerd.json<Look>("/test/look")).reports).toMatchObject([{ jobs: 0, left: 0 }]);
 });
 
 test("large bodies are split over several responses", async () => {

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { type InvocationContext, workersPlatform } from "../../../runtimes/cloudflare/mod.ts";
+import type { InvocationContext } from "../../../runtimes/cloudflare/mod.ts";
+import { workersPlatform } from "../../../runtimes/platform/cloudflare.ts";
 import { type PlatformHarness, platformApplies, platformCases, runPlatformCase } from "../platform_cases.ts";
 import { type CaseResult, PLATFORM_CELL } from "./cells.ts";
 

@@ -1,4 +1,5 @@
 /** A Worker whose batch handlers call a service. A queue's name says how many requests each call makes. */
+import { env } from "cloudflare:workers";
 import { createJobs, queue } from "../../../runtimes/app/cloudflare.ts";
 import { createQueueHandler } from "../../../runtimes/cloudflare/mod.ts";
 
@@ -11,8 +12,8 @@ const REQUESTS = {
   each: (jobs) => jobs,
 };
 
-/** Builds new handlers for each delivery, as a definition that needs the bindings does. */
-function definition(env) {
+/** Builds new handlers, as a new isolate does. */
+function definition() {
   const queues = Object.entries(REQUESTS).map(([name, requestsOf]) =>
     queue(name).handleBatch(
       async (batch) => {

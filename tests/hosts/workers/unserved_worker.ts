@@ -2,7 +2,7 @@
 import { createJobs, queue } from "../../../runtimes/app/cloudflare.ts";
 
 const warned: unknown[] = [];
-const parents = queue("parents").handle((job) => job.invoke("child", queue("children"), 1));
+const parents = queue("parents").workflow((run) => run.invoke("child", queue("children"), 1));
 const jobs = createJobs({
   queues: [parents],
   log(level, message, fields) {

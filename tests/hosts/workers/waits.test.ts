@@ -1,5 +1,5 @@
 // needs: solo
-/** Tests jobs that wait in Durable Objects, with the free plan's rules. A restart kills workerd. */
+/** Tests runs that wait in Durable Objects, with the free plan's rules. A restart kills workerd. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { resolve } from "node:path";
 import { eventually } from "../../support/eventually.ts";
@@ -27,7 +27,7 @@ let workerd: Workerd;
 beforeAll(async () => {
   workerd = await Workerd.start({
     entry: resolve(import.meta.dir, "waits_worker.ts"),
-    objects: { QUEUES: "Queues" },
+    objects: { EDDY_QUEUE: "EddyQueue" },
     bindings: { API: api.url.origin },
     rules: { requests: 50, connections: 6, frozenClock: true },
   });
@@ -49,7 +49,7 @@ test("the alarm waits a year for one sleeper, and wakes another after a restart"
   await call("enqueue", "sleepers", "2s", { id: "short" });
   await eventually(
     () => call<{ state: string } | null>("find", "sleepers", "short"),
-    (job) => job === null || job.state === "delayed",
+    (job) => job?.state === "done" || job?.state === "delayed",
   );
   await workerd.restart();
   await until("the sleeper woke", () => reported("woke").length > 0);
@@ -57,15 +57,7 @@ test("the alarm waits a year for one sleeper, and wakes another after a restart"
   expect(reported("woke")).not.toContain("long");
 });
 
-test("a handler that goes on after the object's run has ended wakes the object", async () => {
-  await call("enqueue", "latecomers", null);
-  await eventually(
-    () => reported("late"),
-    ({ length }) => length > 0,
-  );
-});
-
-test(`a job awaits ${CHILDREN} children in another object`, async () => {
+test(`a run awaits ${CHILDREN} children in another object`, async () => {
   await call("enqueue", "parents", { child: "squares", count: CHILDREN });
   await until("the parent has ended", () => reported("results").length > 0);
   expect(reported("results")).toEqual([Array.from({ length: CHILDREN }, (_, n) => n ** 2)]);

@@ -46,11 +46,11 @@ export const NATS_SCENARIOS: readonly Scenario[] = [
       return {
         queues: [
           logins.handle((job) => job.enqueue(greetings, job.id, { id: "Müller 😀 a.*.>", delay: "0.05 s" })),
-          greetings.handle((job) => job.step("greet", () => record([job.id, job.body]))),
+          greetings.workflow((run) => run.step("greet", () => record([run.id, run.body]))),
         ],
         start: (producer) => producer.enqueue(logins, null, { id: "auth0|123" }),
       };
     },
-    expected: { recorded: [["Müller 😀 a.*.>", "auth0|123"]] },
+    expected: { recorded: [["Müller 😀 a.*.>", "auth0|123"]], results: { "Müller 😀 a.*.>": null } },
   },
 ];

@@ -37,7 +37,7 @@ describe.each([...RUNTIMES])("on %s with NATS %s", (runtime, version, shortMode,
     let port: string | undefined;
     beforeAll(async () => {
       const nats = stack.adopt(await startNats({ version }), (one) => one.stop());
-      const args = [`${import.meta.dir}/program.ts`, runtime, mode, nats.url, echo.url.href];
+      const args = [`${import.meta.dir}/program.ts`, mode, nats.url, echo.url.href];
       const program = new RunningCommand([...command, ...args], {
         cwd: ROOT,
         env: { DENO_NO_UPDATE_CHECK: "1" },

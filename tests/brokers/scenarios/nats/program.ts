@@ -1,5 +1,5 @@
 /**
- * Serves the scenarios on Bun, Deno or Node: `program.ts RUNTIME MODE NATS_URL ECHO_URL`. Prints its port.
+ * Serves the scenarios on Bun, Deno or Node: `program.ts MODE NATS_URL ECHO_URL`. Prints its port.
  * `/N` runs the scenario with that index, and responds with its outcome.
  *
  * @module
@@ -7,17 +7,17 @@
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { argv } from "node:process";
+import { detectRuntime } from "../../../../runtimes/app/process/detect.ts";
+import { chooseBroker } from "../../../../runtimes/brokers/spec.ts";
 import { type Mode, play } from "../play.ts";
 import type { Scenario } from "../scenario.ts";
 import { NATS_SCENARIOS } from "./list.ts";
 
-const [name, mode, natsUrl, echoUrl] = argv.slice(2) as [string, Mode, string, string];
-const runtime = await import(`../../../../runtimes/${name}/mod.ts`);
+const [mode, natsUrl, echoUrl] = argv.slice(2) as [Mode, string, string];
 
 async function run(scenario: Scenario) {
-  const platform = runtime[`${name}Platform`]();
-  const spec = runtime.chooseBroker(natsUrl, {});
-  return await play(scenario, mode, { broker: await runtime.openBroker(spec, platform), platform }, echoUrl);
+  const { platform, openBroker } = detectRuntime();
+  return await play(scenario, mode, await openBroker(chooseBroker(natsUrl, {}), platform), echoUrl);
 }
 
 const server = createServer(async (request, response) => {

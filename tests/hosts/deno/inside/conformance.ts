@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { denoPlatform } from "../../../../runtimes/deno/mod.ts";
+import { denoPlatform } from "../../../../runtimes/platform/deno.ts";
 import { type Runner, registerConformance } from "../../inside/conformance.ts";
 import { registerPlatform } from "../../inside/platform.ts";
 

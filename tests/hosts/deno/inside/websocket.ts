@@ -5,7 +5,7 @@
  */
 
 import { same, that } from "../../../../adapters/conformance/assert.ts";
-import { denoPlatform } from "../../../../runtimes/deno/mod.ts";
+import { denoPlatform } from "../../../../runtimes/platform/deno.ts";
 
 const { openWebSocket } = denoPlatform();
 

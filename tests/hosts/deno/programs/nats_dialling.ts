@@ -1,7 +1,7 @@
 /** Prints the error of each failed connection on Deno, with the Platform's WebSocket and with Deno's own. */
 import process from "node:process";
 import { NatsBroker, type NatsBrokerOptions, NatsConnectError } from "../../../../adapters/nats/mod.ts";
-import { denoPlatform } from "../../../../runtimes/deno/mod.ts";
+import { denoPlatform } from "../../../../runtimes/platform/deno.ts";
 import type { QueueSettings } from "../../../../src/mod.ts";
 
 const { cases, settings } = JSON.parse(process.argv[2] as string) as {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { denoPlatform } from "../../../../runtimes/deno/mod.ts";
+import { denoPlatform } from "../../../../runtimes/platform/deno.ts";
 
 const socket = denoPlatform().openWebSocket(Deno.args[0] ?? "");
 socket.onopen = () => socket.send("over TLS");

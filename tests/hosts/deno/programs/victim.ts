@@ -3,11 +3,10 @@
  *
  * @module
  */
-import { denoPlatform, openBroker } from "../../../../runtimes/deno/mod.ts";
+import { detectRuntime } from "../../../../runtimes/app/process/detect.ts";
 import { beVictim } from "../../../support/victim.ts";
 
 await beVictim({
-  platform: denoPlatform(),
-  openBroker,
+  ...detectRuntime(),
   die: () => Deno.kill(Deno.pid, "SIGKILL"),
 });
