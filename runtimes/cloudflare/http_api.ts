@@ -8,9 +8,8 @@ import { getPath } from "hono/utils/url";
 import type { Broker } from "../../src/broker.ts";
 import type { Finding } from "../../src/diagnostics.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
-import { type AppOptions, createInvocationApp } from "../../src/http/app.ts";
+import { type AppOptions, createInvocationApp, type SharedByInvocations } from "../../src/http/app.ts";
 import { isToken } from "../../src/http/auth.ts";
-import type { SearchCache } from "../../src/http/monitoring/undeclared_queues.ts";
 import { DrainLock } from "../../src/http/routes/drain.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform } from "../../src/platform.ts";
@@ -56,10 +55,8 @@ export function httpApi<Env>(
 ): (request: Request, env: Env, ctx: InvocationContext) => Promise<Response> {
   const invocations = new Invocations(options);
   const { log } = invocations;
-  // Shared by all invocations in this isolate.
-  const drainLock = new DrainLock();
+  const shared: SharedByInvocations = { searches: {}, drainLock: new DrainLock() };
   const healthCache = new HealthCache();
-  const searches: SearchCache = {};
 
   const serve = async (request: Request, env: Env, platform: Platform): Promise<Response> => {
     const token = options.token?.(env);
@@ -77,12 +74,11 @@ export function httpApi<Env>(
         // `/health` needs no token. A random one keeps everything else closed.
         token: usable ? token : platform.randomId(),
         ...(readToken ? { readToken } : {}),
-        drainLock,
         log,
         ...(options.dashboard === undefined ? {} : { dashboard: options.dashboard }),
       };
       let isReady = false;
-      const response = await createInvocationApp(appOptions, searches, () => (isReady = true)).fetch(request);
+      const response = await createInvocationApp(appOptions, shared, () => (isReady = true)).fetch(request);
       if (mayHaveChanged(request, response))
         changed?.(ONE_QUEUE.exec(getPath(request))?.[1]?.replace(/%3a/gi, ":"), isReady);
       return response;

@@ -59,7 +59,7 @@ export function platformAlone(options: WorkersPlatformOptions): Platform {
     log: consoleLog,
     limits: workersLimits(plan, trigger, options.limits),
     endsAtWallMs: trigger !== "request",
-    streamMs: options.limits?.wallMs ?? STREAM_MS,
+    streamMs: STREAM_MS,
     requestMeter,
     asyncContext: envContext("step"),
     emptyContext: onlyBindings,

@@ -3,14 +3,9 @@
  *
  * @module
  */
-import type { Platform, PlatformLimits } from "../../src/platform.ts";
+import type { Platform } from "../../src/platform.ts";
 import { openWebSocket } from "./process/deno_websocket.ts";
 import { processPlatform } from "./process.ts";
-
-export interface DenoPlatformOptions {
-  /** The limits of one invocation: `denoDeployLimits(…)` on Deno Deploy. Default: none. */
-  readonly limits?: PlatformLimits | undefined;
-}
 
 /**
  * Returns the Platform of a Deno process. It needs permissions only for what you do with it: `fetch` needs
@@ -19,9 +14,8 @@ export interface DenoPlatformOptions {
  * The first SIGTERM or SIGINT calls the functions registered with `onStop`. A second one ends the process at
  * once, with exit code 143 or 130. Without a registered function, signals keep their default effect.
  */
-export function denoPlatform(options: DenoPlatformOptions = {}): Platform {
+export function denoPlatform(): Platform {
   return processPlatform({
-    limits: options.limits,
     name: "deno",
     // Deno's `fetch` has no limit.
     connections: Number.POSITIVE_INFINITY,

@@ -33,8 +33,6 @@ interface ProcessPlatformOptions {
   readonly connections: number;
   readonly openWebSocket: Platform["openWebSocket"];
   readonly onReload?: Platform["onReload"];
-  /** The limits of one invocation, if the platform has any. Default: none. */
-  readonly limits?: PlatformLimits | undefined;
 }
 
 /**
@@ -66,8 +64,7 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
       wallMs: Number.POSITIVE_INFINITY,
       cpuMs: Number.POSITIVE_INFINITY,
       requests: Number.POSITIVE_INFINITY,
-      ...options.limits,
-      connections: Math.min(options.connections, options.limits?.connections ?? Number.POSITIVE_INFINITY),
+      connections: options.connections,
     }),
     asyncContext,
     emptyContext(marked) {

@@ -24,7 +24,7 @@ test.each([
 test("workerd runs a job in a Durable Object", async () => {
   const sent = Promise.withResolvers<void>();
   const workerd = await Workerd.start({
-    entry: join(ROOT, "tests/upgrades/older/workers_object/worker.ts"),
+    entry: join(ROOT, "tests/hosts/workers/object_only_worker.ts"),
     bindings: { EDDY_TOKEN: TOKEN },
     objects: { EDDY_QUEUE: "EddyQueue" },
     output: (text) => text.includes("E-mail sent") && sent.resolve(),

@@ -3,8 +3,9 @@
  *
  * @module
  */
+import { InvalidOptionError } from "../../../src/errors.ts";
 import type { PlatformLimits } from "../../../src/platform.ts";
-import { refuse, withOwnLimits } from "../shared/own_limits.ts";
+import { assertKnownFields } from "../../../src/util/validate.ts";
 
 /** The account's plan. */
 export type WorkersPlan = "free" | "paid";
@@ -43,7 +44,7 @@ const OBJECT_CPU_MS = 30_000;
  * Returns the limits of one invocation.
  *
  * @param own replaces some of them, for example if your account has others.
- * @throws {RangeError} if the plan or the trigger is unknown, or a limit is not a whole number above 0.
+ * @throws {InvalidOptionError} if the plan or a limit is unknown, or a limit is not a whole number above 0.
  */
 export function workersLimits(
   plan: WorkersPlan,
@@ -51,10 +52,21 @@ export function workersLimits(
   own: Partial<PlatformLimits> = {},
 ): PlatformLimits {
   const byPlan = BY_PLAN[plan];
-  if (byPlan === undefined) refuse("a Worker", "plan", String(plan), 'Use "free" or "paid"');
-  const wallMs = WALL_MS[trigger];
-  if (wallMs === undefined)
-    refuse("a Worker", "trigger", String(trigger), 'Use "request", "cron", "alarm" or "queue"');
+  if (byPlan === undefined) refuse("plan", String(plan), 'Use "free" or "paid"');
   const cpuMs = trigger === "alarm" ? OBJECT_CPU_MS : byPlan.cpuMs;
-  return withOwnLimits("a Worker", { wallMs, ...byPlan, cpuMs }, own);
+  const limits = { wallMs: WALL_MS[trigger], ...byPlan, cpuMs };
+  assertKnownFields("set the limits of a Worker", "", own, new Set(Object.keys(limits)));
+  for (const [field, value] of Object.entries(own)) {
+    if (value === undefined) continue;
+    if (!Number.isSafeInteger(value) || value < 1)
+      refuse(field, String(value), "Use a whole number, 1 or more");
+    limits[field as keyof PlatformLimits] = value;
+  }
+  return Object.freeze(limits);
+}
+
+function refuse(field: string, value: string, fix: string): never {
+  throw new InvalidOptionError(
+    `Cannot set the limits of a Worker: ${field} is ${value.slice(0, 60)}. ${fix}`,
+  );
 }

@@ -14,9 +14,7 @@ import { tmpdir } from "node:os";
 import { dirname, join, relative, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { buildPackage } from "../../support/build_package.ts";
-import { eventually } from "../../support/eventually.ts";
 import { sized } from "../../support/sized.ts";
-import { Workerd } from "../../support/workerd.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 
@@ -260,42 +258,6 @@ describe("wrangler deploy --dry-run", () => {
     }, 120_000);
   }
 });
-
-test("in the minified template, a step's saved error keeps its class and name through a deploy", async () => {
-  const source = (classes: string[]) => `
-    import { createJobs, createQueueObject, queue } from "eddy/workers";
-    class Named extends Error { name = this.constructor.name; }
-    ${classes.map((name) => `class ${name} extends Named {}`).join("\n")}
-    const payments = queue("payments").handle(async (job) => {
-      const error = await job.step("pay", () => { throw job.body ? new Declined() : new Fraud(); }).catch((e) => e);
-      await job.waitFor("deployed");
-      return [error.name, error instanceof Declined, error instanceof Fraud];
-    }, { keepDone: {} });
-    const jobs = createJobs({ queues: [payments] });
-    export class EddyQueue extends createQueueObject(jobs) {}
-    const routes = {
-      "/pay": () => jobs.enqueue(payments, true, { id: "one" }),
-      "/find": () => jobs.find(payments, "one"),
-      "/finish": () => jobs.signal(payments, "one", "deployed", null).then(() => jobs.result(payments, "one")),
-    };
-    export default { fetch: async ({ url }) => Response.json(await routes[new URL(url).pathname]()) };`;
-  const folder = mkdtempSync(join(scratch, "objects-"));
-  const deploy = async (classes: string[], use: (workerd: Workerd) => Promise<void>) => {
-    const { file } = await build(variant("errors", () => source(classes)));
-    const workerd = await Workerd.start({ entry: file, objects: { EDDY_QUEUE: "EddyQueue" }, folder });
-    await use(workerd).finally(() => workerd.stop());
-  };
-  await deploy(["Declined", "Fraud"], async (workerd) => {
-    await workerd.json("/pay");
-    await eventually(
-      () => workerd.json<{ state: string }>("/find"),
-      ({ state }) => state === "delayed",
-    );
-  });
-  await deploy(["Fraud", "Declined"], async (workerd) => {
-    expect(await workerd.json<unknown[]>("/finish")).toEqual(["Declined", true, false]);
-  });
-}, 120_000);
 
 test("the static assets, which are public, are only the dashboard's files", () => {
   const cwd = join(scratch, "assets");

@@ -1,7 +1,8 @@
 /** The queue of the example Workers in a Durable Object, as the template `workers` has it. */
-import { createDashboard, createJobs, createQueueObject, queue } from "../../../runtimes/app/workers_mod.ts";
+import { emails } from "../../../examples/emails.ts";
+import { createDashboard, createJobs, createQueueObject } from "../../../runtimes/app/workers_mod.ts";
 
-const jobs = createJobs({ queues: [queue("emails").handle(() => {})] });
+const jobs = createJobs({ queues: [emails] });
 
 export class EddyQueue extends createQueueObject(jobs) {}
 

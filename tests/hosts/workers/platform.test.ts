@@ -73,7 +73,6 @@ describe("limits", () => {
   test("are checked", () => {
     const ctx = { waitUntil: () => {} };
     expect(() => workersLimits("cheap" as "free", "cron")).toThrow(/plan is cheap\. Use "free" or "paid"/);
-    expect(() => workersLimits("free", "often" as "cron")).toThrow(/trigger is often/);
     expect(() => workersLimits("free", "cron", { requests: 0 })).toThrow(/requests is 0/);
     expect(() => workersLimits("free", "cron", { wallMs: 1.5 })).toThrow(/wallMs is 1.5/);
     expect(() => workersPlatform({ ctx, limits: { subrequests: 1 } as object })).toThrow(

@@ -27,7 +27,7 @@ const QUICK: readonly string[] = [
   "tests/core/{define,job,loop,producer,util,worker,workflow}/*",
   "tests/brokers/{kit,memory,sqlite}/*",
   "tests/brokers/broker_options.test.ts",
-  "tests/hosts/{one_job,deploy_limits,simulated}.test.ts",
+  "tests/hosts/{one_job,simulated}.test.ts",
   "tests/surfaces/testing/*",
 ];
 

@@ -149,7 +149,6 @@ test("an app needs the options that its type requires; without requireToken it c
     ["worker", [null, 5, {}]],
     ["log", [null, {}, "console"]],
     ["stopping", [null, {}, true]],
-    ["drainLock", [null, {}, 5]],
     ["maxLines", [0, "5"]],
   ] as const) {
     for (const value of values) {
