@@ -5,11 +5,10 @@
  *
  * @module
  */
-import { ANY_SIGNAL, type Capability } from "../broker.ts";
+import { ANY_SIGNAL, type Capability, isFullQueue } from "../broker.ts";
 import { type Finding, ok, skipped, warning } from "../diagnostics.ts";
 import { PAGE_VERSION, pageName } from "../job/pages.ts";
 import { changeSaved } from "../job/saved.ts";
-import { offers } from "../port/capabilities.ts";
 import { settledWithin } from "../util/async.ts";
 import { same } from "./cases/assert.ts";
 import {
@@ -35,7 +34,7 @@ export interface DoctorCheck {
   /** The feature in words, such as "delay jobs". A broker has it if it has `needs` and `method`. */
   readonly ability?: string;
   readonly needs?: readonly Capability[];
-  readonly method?: "peek" | "pause" | "watch";
+  readonly method?: "peek";
   /** Fails with a `ConformanceFailure`. Returns a finding, unless the check has the message `passed`. */
   run(scratch: Scratch): Promise<Finding | undefined> | Promise<void>;
   readonly passed?: string;
@@ -77,13 +76,10 @@ export const DOCTOR_CHECKS: Readonly<Record<string, DoctorCheck>> = {
     passed: "A new job wakes idle workers",
     fault: "Notifications of new jobs do not work",
     needs: ["wake"],
-    method: "watch",
     ability: "notify this connection of new jobs",
   },
   pause: {
-    run: PAUSE.run,
-    needs: ["sizes"],
-    method: "pause",
+    ...cases(PAUSE),
     ability: "pause a queue",
     passed: "Pause, resume and pause again reach the broker",
     fault: "The broker ignored a pause or a resume",
@@ -126,7 +122,7 @@ export const DOCTOR_CHECKS: Readonly<Record<string, DoctorCheck>> = {
   },
   workflows: {
     run: sleepingRun,
-    needs: ["commit"],
+    needs: ["full"],
     ability: "let a run with 20 kB of journal sleep",
     passed: "A run with 20 kB of journal slept, and woke with all of it",
     fault: "A run with 20 kB of journal could not sleep and wake again",
@@ -208,7 +204,7 @@ const SLEEP_MS = 200;
 /** Sends the verdict of a run that sleeps. Brokers keep a journal with its job or in pages, so it has both. */
 async function sleepingRun({ open, takeDue, passMs }: Scratch): Promise<Finding | undefined> {
   const { queue } = await open();
-  if (!offers(queue, "records")) return skipped("workflows", "The broker cannot store a run's journal");
+  if (!isFullQueue(queue)) return skipped("workflows", "The broker cannot store a run's journal");
   const tail = "x".repeat(20_000);
   const saved = JSON.stringify(changeSaved({}, { run: "r", tail }));
   const page = { name: pageName("r", 0), version: PAGE_VERSION, value: tail };

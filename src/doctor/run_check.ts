@@ -13,7 +13,7 @@ import {
   warning,
 } from "../diagnostics.ts";
 import { isEddyError } from "../errors.ts";
-import { offers, supports } from "../port/capabilities.ts";
+import { supports } from "../port/capabilities.ts";
 import { ConformanceFailure } from "./cases/assert.ts";
 import type { DoctorCheck } from "./checks.ts";
 import { failedFinding, reasonOf } from "./failure.ts";
@@ -48,7 +48,7 @@ export async function runCheck(
   if (why !== undefined) return skip(why);
   for (const shortMs of SHORT_MS) {
     const scratch = newScratch(surroundings, shortMs);
-    const hasMethod = method === undefined || offers(broker.queue(scratch.name, SCRATCH_SETTINGS), method);
+    const hasMethod = method === undefined || broker.queue(scratch.name, SCRATCH_SETTINGS)[method];
     if (!hasMethod || !needs.every((need) => supports(broker, need)))
       return skip(`The ${broker.name} broker cannot ${ability}`);
     try {

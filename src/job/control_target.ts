@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, PeekedJob } from "../broker.ts";
+import { type Broker, type BrokerQueue, type FullQueue, isFullQueue, type PeekedJob } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 
 export interface ControlTarget {
@@ -17,4 +17,13 @@ export interface ControlTarget {
   readonly isWorkflow: boolean | undefined;
   /** Called with the job that a lookup has found. It throws to refuse the change. */
   readonly assertMeant?: ((job: PeekedJob) => void) | undefined;
+}
+
+/** A queue of a full broker. Only such a queue has runs, and jobs that can be found by their id. */
+export interface FullTarget extends ControlTarget {
+  readonly queue: FullQueue;
+}
+
+export function isFullTarget(target: ControlTarget): target is FullTarget {
+  return isFullQueue(target.queue);
 }

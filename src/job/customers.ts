@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Broker, type BrokerQueue, type Delivery, supports } from "../broker.ts";
+import { type Broker, type BrokerQueue, type Delivery, isFullBroker } from "../broker.ts";
 import { CUSTOMER_HEADER } from "../define/checked.ts";
 import { copyOfQueue } from "../define/handler_kinds.ts";
 import { isJobId, storedId } from "../names.ts";
@@ -28,7 +28,7 @@ export function customerOf(queue: object): string | undefined {
 /** Gives a job's options the customer's key, unless they name one or the broker has no keys. */
 export function withCustomersKey<Job>(job: Job, customer: string | undefined, broker: Broker): Job {
   if (customer === undefined || !isRecord(job) || Reflect.get(job, "key") !== undefined) return job;
-  return supports(broker, "keys") ? { ...job, key: customer } : job;
+  return isFullBroker(broker) ? { ...job, key: customer } : job;
 }
 
 /** Returns the header that marks a new job, or no header if the job is no customer's. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { PeekedJob, QueueRecord, RecordQueue, Verdict } from "../broker.ts";
+import type { FullQueue, PeekedJob, QueueRecord, Verdict } from "../broker.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { Send } from "../util/async.ts";
 
@@ -17,7 +17,7 @@ const MAX_GAP_MS = 7 * 86_400_000;
 const RECHECK_MS = 2_000;
 
 interface TrimDeps {
-  readonly queue: RecordQueue;
+  readonly queue: FullQueue;
   readonly send: Send;
   readonly keepDead: ResolvedOptions["keepDead"];
   /** False if the record can come due before its dead letter is stored. That job is still held then. */
@@ -46,7 +46,7 @@ export async function trimDead(deps: TrimDeps, due: QueueRecord | undefined): Pr
   const read = () => send("readRecords", () => queue.readRecords({ kind: "named", names: [TRIM_RECORD] }));
   const record = due ?? (await read()).records[0];
   if (due === undefined && record?.value === value) return false;
-  const mayMissOne = due && !deps.isAtomic && (await send("sizes", async () => queue.sizes?.()))?.held;
+  const mayMissOne = due && !deps.isAtomic && (await send("sizes", () => queue.sizes())).held;
   const dueInMs =
     keepDead && (due ? Math.min(await removeOldest(deps), mayMissOne ? RECHECK_MS : Infinity) : 0);
   if (due && dueInMs === 0) return true;
@@ -66,7 +66,7 @@ async function removeOldest({ queue, send, keepDead, now, remove }: TrimDeps): P
   const { forMs = Infinity, most = Infinity } = keepDead ?? {};
   const oldest = await send("peek", () => queue.peek("dead", TRIM_PAGE, { withBodies: false }));
   // Counted after the look, so that workers that trim at the same time do not delete too many.
-  const count = most === Infinity ? 0 : ((await send("sizes", async () => queue.sizes?.()))?.dead ?? 0);
+  const count = most === Infinity ? 0 : (await send("sizes", () => queue.sizes())).dead;
   const leftMs = (job: PeekedJob): number => Math.ceil((job.diedAt ?? now) + forMs - now);
   const kept = oldest.find((job, index) => index >= count - most && leftMs(job) > 0);
   await remove(kept ? oldest.slice(0, oldest.indexOf(kept)) : oldest);

@@ -3,7 +3,14 @@
  *
  * @module
  */
-import { type BrokerQueue, type Delivery, type JobState, MOST_SIGNALS_LENGTH } from "../broker.ts";
+import {
+  type BrokerQueue,
+  type Delivery,
+  type FullQueue,
+  isFullQueue,
+  type JobState,
+  MOST_SIGNALS_LENGTH,
+} from "../broker.ts";
 import { IdTakenError } from "../errors.ts";
 import { shownId } from "../names.ts";
 import { ALL_STATES, NOT_DONE } from "../port/states.ts";
@@ -14,9 +21,8 @@ export type IsVisible = (job: Pick<Delivery, "headers" | "key">) => boolean;
  * Returns a queue that treats a hidden job or group as unknown. Each write first looks up the job that it
  * would change, and is sent only if that job is visible. The port has no write with such a condition.
  */
-export function withVisibleJobs(given: BrokerQueue, isVisible: IsVisible): BrokerQueue {
-  if (given.find === undefined) return given;
-  const queue = given as Required<BrokerQueue>;
+export function withVisibleJobs(queue: BrokerQueue, isVisible: IsVisible): BrokerQueue {
+  if (!isFullQueue(queue)) return queue;
   const find: typeof queue.find = async (id, states, options) => {
     const job = await queue.find(id, states, options);
     if (job === undefined || isVisible(job)) return job;
@@ -46,7 +52,7 @@ export function withVisibleJobs(given: BrokerQueue, isVisible: IsVisible): Broke
   };
   const groups: typeof queue.groups = async (query) =>
     (await queue.groups(query)).filter(({ whenDone }) => !("id" in query) || isVisible(whenDone.job));
-  const guarded: Partial<BrokerQueue> = {
+  const guarded: Partial<FullQueue> = {
     find,
     groups,
     // Of the jobs with one id, only some may be visible.
@@ -69,8 +75,8 @@ export function withVisibleJobs(given: BrokerQueue, isVisible: IsVisible): Broke
   // A proxy of the queue itself could not replace the methods of a frozen one.
   return new Proxy(Object.create(queue) as BrokerQueue, {
     get(_, name): unknown {
+      if (Object.hasOwn(guarded, name)) return Reflect.get(guarded, name);
       const member: unknown = Reflect.get(queue, name);
-      if (member !== undefined && Object.hasOwn(guarded, name)) return Reflect.get(guarded, name);
       return typeof member === "function" ? member.bind(queue) : member;
     },
   });

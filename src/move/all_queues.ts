@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue } from "../broker.ts";
-import { GroupMove, type MovingQueue } from "../job/groups/moving.ts";
+import { type Broker, type BrokerQueue, type FullQueue, isFullQueue } from "../broker.ts";
+import { notSupported } from "../errors.ts";
+import { GroupMove, type MovableQueue, type MovingQueue } from "../job/groups/moving.ts";
 import type { Platform } from "../platform.ts";
 import { isSameStore } from "../schedules/move.ts";
 import { ScheduleStore } from "../schedules/store.ts";
@@ -21,15 +22,25 @@ export interface ReportingHost extends MoveHost {
 }
 
 interface MovePlan {
-  readonly from: Broker;
   readonly to: Broker;
   readonly pairs: readonly MovingQueue[];
   /** Opens all queues of the old broker. Undefined if `pairs` has them all. */
-  readonly openAll: (() => Promise<readonly BrokerQueue[]>) | undefined;
+  readonly openAll: (() => Promise<readonly FullQueue[]>) | undefined;
   /** True if the old queues reach each other through outboxes. */
   readonly hasOutboxes: boolean;
   /** True to test first whether both sides are one broker. */
   readonly mayBeSame: boolean;
+}
+
+/**
+ * Returns a queue as one side of a move. Does no I/O.
+ *
+ * @throws {NotSupportedError} if the broker is basic, or cannot move jobs.
+ */
+export function movable(broker: Broker, queue: BrokerQueue, side: "from" | "to"): MovableQueue {
+  if (isFullQueue(queue) && queue.moveOut && queue.moveIn) return queue as MovableQueue;
+  const what = side === "from" ? "moving jobs to another broker" : "taking in jobs of another broker";
+  throw notSupported(broker, what, "");
 }
 
 /**
@@ -38,17 +49,17 @@ interface MovePlan {
  * @throws {SameBrokerError} if both sides turn out to be one broker.
  */
 export async function moveQueues(host: ReportingHost, plan: MovePlan): Promise<boolean> {
-  const { from, to, pairs, openAll } = plan;
+  const { to, pairs, openAll } = plan;
   if (plan.mayBeSame) await assertDifferent(pairs, host.platform);
   const groups = new GroupMove(pairs);
-  const families = new FamilyMove(from, to, pairs, host.platform, plan.hasOutboxes);
+  const families = new FamilyMove(pairs, host.platform, plan.hasOutboxes);
   if (openAll !== undefined) await groups.assertWhole(openAll);
   let results: MoveResult[];
   let areFamiliesWhole = false;
   try {
     if (await families.begin(openAll ?? (async () => pairs.map(({ source }) => source)))) {
       await groups.copy();
-      const moves = pairs.map((pair) => ({ from, to, groups, families, ...pair }));
+      const moves = pairs.map((pair) => ({ to, groups, families, ...pair }));
       results = await moveInPasses(host, moves, families);
       areFamiliesWhole = await families.finish();
     } else {
@@ -98,7 +109,7 @@ async function moveInPasses(
 }
 
 async function nothingMoved({ source }: MovingQueue): Promise<MoveResult> {
-  return { queue: source.name, moved: 0, duplicates: 0, held: (await source.sizes?.())?.held ?? 0 };
+  return { queue: source.name, moved: 0, duplicates: 0, held: (await source.sizes()).held };
 }
 
 /** Resumes the queues that can go on after an unfinished move, and names the others. */

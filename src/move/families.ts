@@ -11,25 +11,15 @@
  * @module
  */
 
-import {
-  type Broker,
-  type BrokerQueue,
-  GONE,
-  type JobRef,
-  type JobState,
-  type MovedJob,
-  offers,
-  supports,
-} from "../broker.ts";
+import { type FullQueue, GONE, type JobRef, type JobState, type MovedJob } from "../broker.ts";
 import { NotSupportedError } from "../errors.ts";
-import { mustSupport } from "../job/enqueue/new_jobs.ts";
-import type { MovingQueue } from "../job/groups/moving.ts";
+import type { MovableQueue, MovingQueue } from "../job/groups/moving.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { NOT_DONE } from "../port/states.ts";
 import { sleep } from "../util/async.ts";
 import { type FamilyLink, linksDown, linksOf, linksUp, storedLinks, storeLinks } from "./links.ts";
-import { beginPause, deleteRecord, endPause, type FullQueue, pauseLeftMs } from "./pauses.ts";
+import { beginPause, deleteRecord, endPause, pauseLeftMs } from "./pauses.ts";
 
 /** The length of the pause that ends by itself, in milliseconds. It is renewed after a third. */
 const PAUSE_MS = 60_000;
@@ -41,47 +31,27 @@ const MAX_SEARCHED = 1_000;
 /** The most lookups in flight. */
 const CONCURRENCY = 16;
 
-type Side = ReadonlyMap<string, FullQueue>;
+type Side = ReadonlyMap<string, MovableQueue>;
 
 export class FamilyMove {
   /** How many batches with members have moved in this run. */
   batches = 0;
-  readonly #to: Broker;
   readonly #platform: Platform;
-  /** The queues by name. Both are empty if the old broker cannot have families. */
+  /** The queues by name. */
   readonly #sources: Side;
   readonly #targets: Side;
   /** The old queues that have an outbox. */
-  readonly #senders: readonly FullQueue[];
+  readonly #senders: readonly MovableQueue[];
   /** The queues that are paused for good. */
   readonly #stopped = new Set<FullQueue>();
   #renewAt = -Infinity;
 
   /** @param hasOutboxes true if the old queues reach each other through outboxes. */
-  constructor(
-    from: Broker,
-    to: Broker,
-    queues: readonly MovingQueue[],
-    platform: Platform,
-    hasOutboxes = false,
-  ) {
-    const sideOf = (broker: Broker, all: BrokerQueue[]): Side => {
-      const isAble = supports(from, "signals") && supports(broker, "signals");
-      return new Map(
-        all.filter((one) => isAble && offers(one, "records")).map((one) => [one.name, one as FullQueue]),
-      );
-    };
-    this.#to = to;
+  constructor(queues: readonly MovingQueue[], platform: Platform, hasOutboxes = false) {
     this.#platform = platform;
-    this.#sources = sideOf(
-      from,
-      queues.filter(({ source }) => source.moveOut).map(({ source }) => source),
-    );
+    this.#sources = new Map(queues.map(({ source }) => [source.name, source]));
+    this.#targets = new Map(queues.map(({ target }) => [target.name, target]));
     this.#senders = hasOutboxes ? [...this.#sources.values()] : [];
-    this.#targets = sideOf(
-      to,
-      queues.map(({ target }) => target),
-    );
   }
 
   /**
@@ -89,7 +59,7 @@ export class FamilyMove {
    *
    * @param openAll returns all queues of the old broker.
    */
-  async begin(openAll: () => Promise<readonly BrokerQueue[]>): Promise<boolean> {
+  async begin(openAll: () => Promise<readonly FullQueue[]>): Promise<boolean> {
     if (this.#sources.size === 0) return true;
     await this.keepPaused();
     const found: FamilyLink[][] = [];
@@ -118,16 +88,16 @@ export class FamilyMove {
     this.#renewAt = this.#platform.now() + PAUSE_MS / 3;
     // Such a broker's workers have to be stopped anyway, and its plain queues may be unable to store a pause.
     for (const source of this.#sources.values())
-      if (offers(source, "jobIndex")) await beginPause(source, this.#platform, PAUSE_MS);
+      if (!source.lacksJobIndex) await beginPause(source, this.#platform, PAUSE_MS);
   }
 
   /** @throws {NotSupportedError} if these jobs have relatives that cannot move with them. */
-  async assertWhole(source: BrokerQueue, jobs: readonly MovedJob[]): Promise<void> {
-    if (this.#sources.has(source.name)) this.#assertMovable(await linksOf(source, jobs));
+  async assertWhole(source: FullQueue, jobs: readonly MovedJob[]): Promise<void> {
+    this.#assertMovable(await linksOf(source, jobs));
   }
 
   /** Call before these jobs arrive. */
-  async prepareFor(source: BrokerQueue, jobs: readonly MovedJob[]): Promise<void> {
+  async prepareFor(source: FullQueue, jobs: readonly MovedJob[]): Promise<void> {
     const queue = source.name;
     const target = this.#targets.get(queue);
     const links = await linksOf(source, jobs);
@@ -173,7 +143,6 @@ export class FamilyMove {
   #assertMovable(links: readonly FamilyLink[]): void {
     for (const link of links) {
       const parent = `job ${shownId(link.parent.id)} of queue ${link.parent.queue}`;
-      mustSupport(this.#to, "signals", "a child job", `for ${parent}`);
       const stays = queuesOf(link).find((name) => !this.#sources.has(name));
       if (stays === undefined) continue;
       const goes = queuesOf(link).find((name) => name !== stays);
@@ -223,8 +192,8 @@ function queuesOf({ parent, child }: FamilyLink): string[] {
   return [parent.queue, child.queue];
 }
 
-async function peekLinks(queue: BrokerQueue, state: JobState, limit: number): Promise<FamilyLink[]> {
-  return linksOf(queue, (await queue.peek?.(state, limit, { withBodies: false })) ?? []);
+async function peekLinks(queue: FullQueue, state: JobState, limit: number): Promise<FamilyLink[]> {
+  return linksOf(queue, await queue.peek(state, limit, { withBodies: false }));
 }
 
 /** Looks up jobs. Returns a function that is true for those that exist and are not done. */
@@ -243,7 +212,7 @@ async function lookUp(side: Side, jobs: readonly JobRef[]): Promise<(job: JobRef
  * True if the outbox of one of these paused queues has entries: children, answers or follow-ups that would
  * miss a job that has moved meanwhile. They count as held, but are not listed.
  */
-async function hasOutgoing(queues: readonly FullQueue[]): Promise<boolean> {
+async function hasOutgoing(queues: readonly MovableQueue[]): Promise<boolean> {
   // An entry may cause another one, in a queue that was checked already.
   for (const queue of [...queues, ...queues]) {
     const { held } = await queue.sizes();

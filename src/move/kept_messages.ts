@@ -5,15 +5,8 @@
  * @module
  */
 
-import {
-  type Broker,
-  type BrokerQueue,
-  MOST_SIGNALS_LENGTH,
-  offers,
-  type QueueRecord,
-  supports,
-} from "../broker.ts";
-import { InboxFullError, NotSupportedError } from "../errors.ts";
+import { MOST_SIGNALS_LENGTH, type QueueRecord } from "../broker.ts";
+import { InboxFullError } from "../errors.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
@@ -22,18 +15,15 @@ import { lengthOf, MAX_INBOX_LENGTH } from "../workflow/journal/inbox.ts";
 import { changeKept, KEPT_PREFIX, type KeptMessage, keptIn } from "../workflow/journal/kept_messages.ts";
 import { SameBrokerError } from "./same_broker.ts";
 
-type Sides = MovingQueue & { readonly from: Broker; readonly to: Broker };
-
 /**
  * Moves the messages of the ids that `leaves` accepts, and returns their number. May be repeated after a
  * crash at any point, because a run receives no message twice.
  */
 export async function moveKept(
-  sides: Sides,
+  sides: MovingQueue,
   platform: Platform,
   leaves: (id: string) => boolean | Promise<boolean>,
 ): Promise<number> {
-  if (!supports(sides.from, "commit") || !offers(sides.source, "records")) return 0;
   const from = new ScheduleStore(sides.source, platform);
   let moved = 0;
   for (let after = KEPT_PREFIX, hasMore = true; hasMore; ) {
@@ -58,25 +48,20 @@ export async function moveKept(
 }
 
 async function copy(
-  { to, target }: Sides,
+  { target }: MovingQueue,
   platform: Platform,
   record: QueueRecord,
   messages: readonly KeptMessage[],
 ): Promise<void> {
   const { id } = keptIn(record);
   const what = `Cannot move the messages that are kept for run ${shownId(id)} of queue ${target.name}`;
-  if (!supports(to, "commit"))
-    throw new NotSupportedError(
-      `${what}: the ${to.name} broker does not support workflows. Use another broker`,
-    );
-  const queue = target as Required<BrokerQueue>;
-  const [own] = (await queue.readRecords({ kind: "named", names: [record.name] })).records;
+  const [own] = (await target.readRecords({ kind: "named", names: [record.name] })).records;
   if (own?.version === record.version) throw new SameBrokerError();
   const full = new InboxFullError(`${what}: its inbox at the new broker is full. Wait until it has room`);
   const change = async (changed: Parameters<typeof changeKept>[3]): Promise<void> => {
     for (let isWritten = false; !isWritten; ) {
       const write = { now: Math.floor(platform.wallNow()), version: platform.randomId() };
-      isWritten = await changeKept(queue, id, write, changed);
+      isWritten = await changeKept(target, id, write, changed);
     }
   };
   const names = new Set(messages.map(({ signal }) => signal[0]));
@@ -89,7 +74,7 @@ async function copy(
   });
   // A run that is at the new broker may have looked for its messages already.
   for (const { signal } of messages) {
-    const result = await queue.signal(id, ...signal, MOST_SIGNALS_LENGTH - MAX_INBOX_LENGTH);
+    const result = await target.signal(id, ...signal, MOST_SIGNALS_LENGTH - MAX_INBOX_LENGTH);
     if (result === "unknown") return;
     if (result === "full") throw full;
   }

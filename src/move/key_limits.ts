@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type BrokerQueue, MAX_LIMITED_KEYS, offers } from "../broker.ts";
+import { type FullQueue, MAX_LIMITED_KEYS } from "../broker.ts";
 import { BrokerRefusedError, InvalidOptionError, TooLargeError } from "../errors.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 
@@ -15,13 +15,9 @@ export async function copyKeyLimits(
   { source, target }: MovingQueue,
   warn: (text: string) => void,
 ): Promise<string[]> {
-  const limits = (await source.limitedKeys?.()) ?? [];
+  const limits = await source.limitedKeys();
   if (limits.length === 0) return [];
-  if (!offers(target, "limitKey")) {
-    warn(`The limits of single keys of ${source.name} stay at the old broker, because the new one has none`);
-    return [];
-  }
-  const known = new Set((await target.limitedKeys?.())?.map(({ key }) => key));
+  const known = new Set((await target.limitedKeys()).map(({ key }) => key));
   const copied: string[] = [];
   const refusals = new Set<string>();
   for (const { key, ...limit } of limits) {
@@ -41,6 +37,6 @@ export async function copyKeyLimits(
 }
 
 /** Call after the last job has moved. Otherwise a later move would bring back limits that were removed. */
-export async function dropKeyLimits(source: BrokerQueue, keys: readonly string[]): Promise<void> {
-  for (const key of keys) await source.limitKey?.(key);
+export async function dropKeyLimits(source: FullQueue, keys: readonly string[]): Promise<void> {
+  for (const key of keys) await source.limitKey(key);
 }

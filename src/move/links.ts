@@ -5,11 +5,11 @@
  * @module
  */
 
-import type { BrokerQueue, JobRef, MovedJob, QueueRecord } from "../broker.ts";
+import type { FullQueue, JobRef, MovedJob, QueueRecord } from "../broker.ts";
 import { hasJobSteps, readSaved } from "../job/saved.ts";
 import { parentOf } from "../job/waits/answers.ts";
 import type { Platform } from "../platform.ts";
-import { addRecord, type FullQueue } from "./pauses.ts";
+import { addRecord } from "./pauses.ts";
 import { childrenOfRun } from "./runs.ts";
 
 export interface FamilyLink {
@@ -29,7 +29,7 @@ export function linksUp(queue: string, job: LinkedJob): FamilyLink[] {
 }
 
 /** Returns the links to a job's children. A peeked job has no `wait`, but has saved them too. */
-export async function linksDown(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<FamilyLink[]> {
+export async function linksDown(queue: FullQueue, jobs: readonly LinkedJob[]): Promise<FamilyLink[]> {
   const links: FamilyLink[] = [];
   for (const job of jobs) {
     const waits = hasJobSteps(job) ? Object.values(readSaved(job.saved).waits ?? {}) : [];
@@ -41,7 +41,7 @@ export async function linksDown(queue: BrokerQueue, jobs: readonly LinkedJob[]):
   return links;
 }
 
-export async function linksOf(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<FamilyLink[]> {
+export async function linksOf(queue: FullQueue, jobs: readonly LinkedJob[]): Promise<FamilyLink[]> {
   return [...jobs.flatMap((job) => linksUp(queue.name, job)), ...(await linksDown(queue, jobs))];
 }
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Broker, type MovedJob, supports } from "../broker.ts";
+import type { Broker, MovedJob } from "../broker.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 import { entryOf, type RunEntry, recordsOf, timeOf } from "../job/list/entries.ts";
 import { hasEnded } from "../job/list/types.ts";
@@ -30,11 +30,11 @@ export async function withListings(
     entries.slice(n * RUNS_PER_WRITE, (n + 1) * RUNS_PER_WRITE),
   );
   const placesOf = (part: readonly RunEntry[]): string[] => part.map(({ place }) => place);
-  for (const part of supports(to, "commit") ? parts : []) {
+  for (const part of parts) {
     const listed = new Set(placesOf(await entriesAt(target, placesOf(part))));
     const records = part.filter(({ place }) => !listed.has(place)).flatMap(recordsOf);
     const writes = records.map((record) => ({ ...record, ifVersion: undefined, isBulk: true }));
-    if (writes.length > 0) await target.writeRecords?.(writes, []);
+    if (writes.length > 0) await target.writeRecords(writes, []);
   }
   const added = await arrive();
   for (const part of parts) await unlist(source, await entriesAt(source, placesOf(part)));

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type BrokerQueue, type MovedJob, offers, type RecordQueue } from "../broker.ts";
+import type { FullQueue, MovedJob } from "../broker.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 import { blockersOf, isBlocker, wake } from "../job/paused_keys/blockers.ts";
 import { type PauseStore, readPauses, writePauses } from "../job/paused_keys/store.ts";
@@ -13,7 +13,6 @@ type Ends = ReadonlyMap<string, number>;
 
 /** Call before the first job moves. Returns the pauses. */
 export async function copyPauses({ source, target }: MovingQueue, platform: Platform): Promise<Ends> {
-  if (!offers(source, "records") || !offers(target, "records")) return new Map();
   const { ends } = await readPauses(storeOf(source, platform));
   await change(storeOf(target, platform), ends, (all, key, end) =>
     all.set(key, Math.max(end, all.get(key) ?? 0)),
@@ -22,14 +21,13 @@ export async function copyPauses({ source, target }: MovingQueue, platform: Plat
 }
 
 /** Call once the queue is paused. Delayed jobs move last, so the others of their keys would overtake them. */
-export async function wakeBlockers(source: BrokerQueue, platform: Platform): Promise<void> {
-  if (!offers(source, "records")) return;
+export async function wakeBlockers(source: FullQueue, platform: Platform): Promise<void> {
   for (const blocker of await blockersOf(storeOf(source, platform)))
     await wake(storeOf(source, platform), blocker, platform.wallNow());
 }
 
 /** Call after the last job has moved. Otherwise a later move would pause these keys again. */
-export function dropPauses(source: BrokerQueue, platform: Platform, ends: Ends): Promise<void> {
+export function dropPauses(source: FullQueue, platform: Platform, ends: Ends): Promise<void> {
   return change(storeOf(source, platform), ends, (all, key) => all.delete(key));
 }
 
@@ -38,11 +36,11 @@ export function dropPauses(source: BrokerQueue, platform: Platform, ends: Ends):
  * those.
  */
 export async function unblocked(
-  source: BrokerQueue,
+  source: FullQueue,
   platform: Platform,
   jobs: readonly MovedJob[],
 ): Promise<readonly MovedJob[]> {
-  if (!offers(source, "records") || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
+  if (!jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
   const blockers = await blockersOf(storeOf(source, platform));
   const now = platform.wallNow();
   return jobs.map((job) => {
@@ -63,6 +61,6 @@ async function change(
   }
 }
 
-function storeOf(queue: BrokerQueue, platform: Platform): PauseStore {
-  return { queue: queue as RecordQueue, platform, send: (_, call) => call() };
+function storeOf(queue: FullQueue, platform: Platform): PauseStore {
+  return { queue, platform, send: (_, call) => call() };
 }

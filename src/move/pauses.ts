@@ -5,11 +5,8 @@
  * @module
  */
 
-import type { BrokerQueue, QueueRecord } from "../broker.ts";
+import type { FullQueue, QueueRecord } from "../broker.ts";
 import type { Platform } from "../platform.ts";
-
-/** A queue with records, and with all methods for managing jobs. */
-export type FullQueue = Required<BrokerQueue>;
 
 /** Its value is the end of the user's own pause, in Unix milliseconds. */
 const MARKER = "move-pause";

@@ -4,20 +4,11 @@
  * @module
  */
 
-import {
-  type Broker,
-  type BrokerQueue,
-  MEMBER_HEADER,
-  type MovedBatch,
-  type MovedJob,
-  offers,
-} from "../broker.ts";
+import { type Broker, type FullQueue, MEMBER_HEADER, type MovedBatch, type MovedJob } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import { isSchedule } from "../define/schedule.ts";
 import { TooLargeError } from "../errors.ts";
-import { mustSupport } from "../job/enqueue/new_jobs.ts";
-import type { GroupMove } from "../job/groups/moving.ts";
-import { offered } from "../job/offered.ts";
+import type { GroupMove, MovableQueue, MovingQueue } from "../job/groups/moving.ts";
 import { hasJobSteps, readSaved } from "../job/saved.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
@@ -30,7 +21,7 @@ import { moveKept } from "./kept_messages.ts";
 import { copyKeyLimits, dropKeyLimits } from "./key_limits.ts";
 import { withListings } from "./listings.ts";
 import { copyPauses, dropPauses, unblocked, wakeBlockers } from "./paused_keys.ts";
-import { assertTakesRuns, withJoinedSave, withPages } from "./runs.ts";
+import { withJoinedSave, withPages } from "./runs.ts";
 import { SameBrokerError } from "./same_broker.ts";
 
 /** The caller of a move. */
@@ -44,11 +35,8 @@ export interface MoveHost {
   startProgress(): (done: number, total: number) => void;
 }
 
-export interface Move {
-  readonly from: Broker;
+export interface Move extends MovingQueue {
   readonly to: Broker;
-  readonly source: BrokerQueue;
-  readonly target: BrokerQueue;
   readonly groups: GroupMove;
   readonly families: FamilyMove;
 }
@@ -69,15 +57,13 @@ export interface MoveResult {
 /** Moves all jobs of a queue that no worker holds. */
 export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult> {
   const { platform, batchSize } = host;
-  const { from, to, source, target, groups, families } = move;
-  const moveOut = offered(from, source, "moving jobs to another broker", source.moveOut);
-  const moveIn = offered(to, target, "taking in jobs of another broker", target.moveIn);
+  const { source, target, groups, families } = move;
   // Schedules go first, so that they add no more jobs at the old broker.
   await rescueSchedules(source, platform);
   let schedules = await moveOwnSchedules(host, move);
   const pauses = await copyPauses(move, platform);
   const limited = await copyKeyLimits(move, (text) => host.warn(text));
-  const { ready = 0, delayed = 0, dead = 0 } = (await source.sizes?.()) ?? {};
+  const { ready, delayed, dead } = await source.sizes();
   const showProgress = host.startProgress();
   let taken = 0;
   let grouped = 0;
@@ -87,8 +73,12 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
   const paged = { target, source: keepingPaused(source, families) };
   await families.keepPaused();
   if (pauses.size > 0) await wakeBlockers(paged.source, platform);
-  for (let batch = await moveOut(batchSize); batch; batch = await moveOut(batchSize, batch.id)) {
-    const jobs = batch.jobs.filter((job) => !isSchedule(job) || !offers(source, "records"));
+  for (
+    let batch = await source.moveOut(batchSize);
+    batch;
+    batch = await source.moveOut(batchSize, batch.id)
+  ) {
+    const jobs = batch.jobs.filter((job) => !isSchedule(job));
     if (jobs.length < batch.jobs.length) {
       // A batch that an earlier release left in flight hides its schedules from a search.
       await adopt(new ScheduleStore(source, platform), batch.jobs, true);
@@ -96,8 +86,8 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
     }
     const fault = await faultOf({ ...batch, jobs }, move);
     if (fault !== undefined) {
-      await offered(from, source, "taking in jobs of another broker", source.moveIn)(batch);
-      await moveOut(0, batch.id);
+      await source.moveIn(batch);
+      await source.moveOut(0, batch.id);
       throw fault;
     }
     try {
@@ -107,7 +97,7 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
       messages += await moveKept(move, platform, (id) => ids.has(id));
       const arrive = async (): Promise<number> => {
         const current = await withoutReplaced(target, await unblocked(source, platform, jobs));
-        return moveIn({ id: batch.id, jobs: current.map(withJoinedSave) });
+        return target.moveIn({ id: batch.id, jobs: current.map(withJoinedSave) });
       };
       moved += await withPages(paged, platform, jobs, () => withListings(move, platform, jobs, arrive));
     } catch (error) {
@@ -121,14 +111,14 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
     showProgress(taken, Math.max(taken, ready + delayed + dead));
   }
   const hasNoJob = async (id: string): Promise<boolean> =>
-    ((await source.find?.(id))?.state ?? "done") === "done";
+    ((await source.find(id))?.state ?? "done") === "done";
   messages += await moveKept(move, platform, hasNoJob);
   if (grouped > 0) {
     host.warn(
       `${counted(grouped, "job")} of ${source.name} belong to groups of an earlier release. If others of a group ran at the old broker, its last job will not come`,
     );
   }
-  const held = (await source.sizes?.())?.held ?? 0;
+  const { held } = await source.sizes();
   if (held === 0) {
     await dropPauses(source, platform, pauses);
     await dropKeyLimits(source, limited);
@@ -147,19 +137,19 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
  * Leaves out each debounced job that has a successor at the new broker. It would run after that one, with an
  * older body. Jobs that have started, and members of groups, still have to end.
  */
-async function withoutReplaced(target: BrokerQueue, jobs: readonly MovedJob[]): Promise<MovedJob[]> {
+async function withoutReplaced(target: FullQueue, jobs: readonly MovedJob[]): Promise<MovedJob[]> {
   const kept: MovedJob[] = [];
   for (const job of jobs) {
     const hasStarted = job.attempts > 0 || job.diedAt !== undefined || hasJobSteps(job);
     const isReplaceable = job.unique !== undefined && !hasStarted && !(MEMBER_HEADER in job.headers);
-    const other = isReplaceable ? await target.find?.(job.id) : undefined;
+    const other = isReplaceable ? await target.find(job.id) : undefined;
     if (other === undefined || other.enqueuedAt <= job.enqueuedAt) kept.push(job);
   }
   return kept;
 }
 
 /** Returns a queue that renews the pauses before each of its calls. */
-function keepingPaused(source: BrokerQueue, families: FamilyMove): BrokerQueue {
+function keepingPaused(source: MovableQueue, families: FamilyMove): MovableQueue {
   return new Proxy(source, {
     get(queue, name) {
       const member: unknown = Reflect.get(queue, name);
@@ -175,9 +165,8 @@ async function faultOf(
   { to, source, target, families }: Move,
 ): Promise<Error | undefined> {
   // A broker can have several addresses.
-  if ((await target.moveOut?.(0))?.id === id) return new SameBrokerError();
+  if ((await target.moveOut(0))?.id === id) return new SameBrokerError();
   try {
-    assertTakesRuns(to, source.name, jobs);
     for (const job of jobs.map(withJoinedSave))
       assertFits(job, to, target, `for job ${shownId(job.id)} of queue ${source.name}`);
     await families.assertWhole(source, jobs);
@@ -187,12 +176,7 @@ async function faultOf(
   }
 }
 
-function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: BrokerQueue, purpose: string): void {
-  if (job.key !== undefined) mustSupport(to, "keys", "key", purpose);
-  if (job.signals || job.wait) mustSupport(to, "signals", "a wait or a signal", purpose);
-  if (hasJobSteps(job) || readSaved(job.saved).group !== undefined)
-    mustSupport(to, "save", "a saved step or a group", purpose);
-  if (job.unique !== undefined) mustSupport(to, "unique", "unique", purpose);
+function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: FullQueue, purpose: string): void {
   if (byteLength(body) > limits.maxBodyBytes) {
     throw new TooLargeError(
       `The ${to.name} broker takes bodies of up to ${limits.maxBodyBytes} bytes, but the one ${purpose} has ${byteLength(body)}`,
@@ -207,15 +191,11 @@ function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: BrokerQu
 }
 
 /** Returns how many schedules were moved. */
-async function moveOwnSchedules(host: MoveHost, { to, source, target }: Move): Promise<number> {
+async function moveOwnSchedules(host: MoveHost, { source, target }: Move): Promise<number> {
   const { platform } = host;
   const [own, other] = [new ScheduleStore(source, platform), new ScheduleStore(target, platform)];
-  if (!offers(source, "records") || !(await hasSchedules(own))) return 0;
-  if (!offers(target, "records")) {
-    host.warn(`The schedules of ${source.name} stay at the old broker, because ${to.name} cannot keep them`);
-    return 0;
-  }
-  await assertMovable(own, to, target);
+  if (!(await hasSchedules(own))) return 0;
+  await assertMovable(own, target);
   if (await isSameStore(other, own)) throw new SameBrokerError();
   const doubled = await countDoubled(own, other);
   if (doubled > 0) {

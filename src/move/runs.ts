@@ -1,12 +1,10 @@
 /**
- * What a run needs besides its job: a broker that can keep it, its pages, and its children.
+ * What a run needs besides its job: its pages and its children.
  *
  * @module
  */
 
-import type { Broker, BrokerQueue, JobRef, MovedJob, RecordPage } from "../broker.ts";
-import type { WorkerDefinition } from "../define/worker.ts";
-import { notSupported } from "../errors.ts";
+import type { FullQueue, JobRef, MovedJob, RecordPage } from "../broker.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
 import {
@@ -20,47 +18,21 @@ import {
   pagesOfRun,
 } from "../job/pages.ts";
 import { isRun, readSaved } from "../job/saved.ts";
-import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
-import { supports } from "../port/capabilities.ts";
-import { NOT_DONE } from "../port/states.ts";
 import { ScheduleStore } from "../schedules/store.ts";
 import { entriesOf } from "../workflow/journal/details.ts";
 import { Journal } from "../workflow/journal/journal.ts";
 
 type SavedJob = Pick<MovedJob, "id" | "saved">;
 
-/** How many jobs of each state are searched for runs in advance. Others are found in their batch. */
-const MAX_SEARCHED = 1_000;
 /** Copied pages wait for their job as long as an interrupted move can be repeated, in milliseconds. */
 const ARRIVING_MS = 31 * 86_400_000;
 
 /** The children of runs with pages, by the run's version. So the command reads a large journal only once. */
 const knownChildren = new Map<string, JobRef[]>();
 
-/** @throws {NotSupportedError} if the queue has a workflow or runs, and the new broker cannot keep runs. */
-export async function assertRunsCanMove(
-  from: Broker,
-  to: Broker,
-  source: BrokerQueue,
-  worker: WorkerDefinition | undefined,
-): Promise<void> {
-  if (supports(to, "commit") || !supports(from, "commit")) return;
-  if (worker?.queues.some(({ handler }) => handler.queue.name === source.name && handler.workflow))
-    throw notSupported(to, `workflows, and queue ${source.name} has one`);
-  for (const state of NOT_DONE)
-    assertTakesRuns(to, source.name, (await source.peek?.(state, MAX_SEARCHED, { withBodies: false })) ?? []);
-}
-
-export function assertTakesRuns(to: Broker, queue: string, jobs: readonly SavedJob[]): void {
-  if (supports(to, "commit")) return;
-  const run = jobs.find((job) => isRun(job) || readSaved(job.saved).early);
-  if (run !== undefined)
-    throw notSupported(to, `workflows, and job ${shownId(run.id)} of queue ${queue} is a run`);
-}
-
 /** Returns a run's open children. Returns undefined for other jobs, and for a run whose pages have left. */
-export async function childrenOfRun(queue: BrokerQueue, job: SavedJob): Promise<JobRef[] | undefined> {
+export async function childrenOfRun(queue: FullQueue, job: SavedJob): Promise<JobRef[] | undefined> {
   if (!isRun(job)) return undefined;
   const saved = readSaved(job.saved);
   const key = `${saved.run} ${saved.version}`;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Broker, offers, type RecordQueue } from "../broker.ts";
+import { type Broker, type FullQueue, isFullQueue } from "../broker.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { isUsersQueue, PARTITION_QUEUE } from "../diagnostics.ts";
 import { BrokerRefusedError, InvalidOptionError, QueueAbsentError } from "../errors.ts";
@@ -66,14 +66,15 @@ export async function checkMembership(
 /** Returns the record of a store, if it has one. Creates nothing. */
 export async function membershipOf(broker: Broker): Promise<Membership | undefined> {
   const queue = broker.queue(PARTITION_QUEUE, { ...SETTINGS, create: false });
+  if (!isFullQueue(queue)) return undefined;
   try {
-    if (queue.readRecords !== undefined) await queue.open();
+    await queue.open();
   } catch (error) {
     // A login that is limited to some queues cannot be that of a partition.
     if (error instanceof QueueAbsentError || error instanceof BrokerRefusedError) return undefined;
     throw error;
   }
-  return offers(queue, "records") ? await read(queue) : undefined;
+  return await read(queue);
 }
 
 /** Replaces the record of a store that has one. */
@@ -82,7 +83,7 @@ export async function replaceMembership(broker: Broker, membership: Membership):
   await (await open(membership.name, broker)).writeRecords([write], []);
 }
 
-async function read(queue: RecordQueue): Promise<Membership | undefined> {
+async function read(queue: FullQueue): Promise<Membership | undefined> {
   const { records } = await queue.readRecords({ kind: "named", names: [RECORD] });
   return records[0] && JSON.parse(records[0].value);
 }
@@ -152,11 +153,12 @@ async function addRecord(list: PartitionList, name: string, broker: Broker): Pro
   return isAdded;
 }
 
-async function open(name: string, broker: Broker): Promise<RecordQueue> {
+async function open(name: string, broker: Broker): Promise<FullQueue> {
   const queue = broker.queue(PARTITION_QUEUE, SETTINGS);
-  if (offers(queue, "readRecords")) await queue.open();
-  if (offers(queue, "records")) return queue;
-  throw new InvalidOptionError(
-    `Partition ${name} cannot use this ${broker.name} broker, which stores no records. Use another broker`,
-  );
+  if (!isFullQueue(queue))
+    throw new InvalidOptionError(
+      `Partition ${name} cannot use this ${broker.name} broker, which stores no records. Use another broker`,
+    );
+  await queue.open();
+  return queue;
 }

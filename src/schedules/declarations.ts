@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAIN_RECORD, offers, type QueueRecord } from "../broker.ts";
+import { MAIN_RECORD, type QueueRecord } from "../broker.ts";
 import { isManifest } from "../job/paused_keys/store.ts";
 import { adoptAll } from "./adopt.ts";
 import {
@@ -56,7 +56,7 @@ export class Declarations {
 
   /** False if a queue without a manifest can stay so: there is no schedule to store, and none to adopt. */
   get needsManifest(): boolean {
-    return this.#declared.templates.size > 0 || offers(this.#store.queue, "jobIndex");
+    return this.#declared.templates.size > 0 || !this.#store.queue.lacksJobIndex;
   }
 
   /** Returns the declared schedules among these records. Reads them only if they may not be this worker's. */

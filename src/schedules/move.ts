@@ -4,9 +4,7 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, QueueRecord } from "../broker.ts";
-import { mustSupport } from "../job/enqueue/new_jobs.ts";
-import { shownId } from "../names.ts";
+import type { BrokerQueue, QueueRecord } from "../broker.ts";
 import { readUpgraded } from "./adopt.ts";
 import {
   deleted,
@@ -26,12 +24,9 @@ export async function hasSchedules(store: ScheduleStore): Promise<boolean> {
 }
 
 /** Throws if the new broker cannot carry out one of the schedules. */
-export async function assertMovable(from: ScheduleStore, to: Broker, target: BrokerQueue): Promise<void> {
+export async function assertMovable(from: ScheduleStore, target: BrokerQueue): Promise<void> {
   for await (const page of from.pages()) {
-    for (const entry of page.map(readScheduleEntry).filter(isPresent)) {
-      if (entry.key !== undefined) mustSupport(to, "keys", "key", `for schedule ${shownId(entry.name)}`);
-      assertRunnable(target, entry);
-    }
+    for (const entry of page.map(readScheduleEntry).filter(isPresent)) assertRunnable(target, entry);
   }
 }
 

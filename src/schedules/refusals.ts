@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type BrokerQueue, offers } from "../broker.ts";
+import { type BrokerQueue, isFullQueue } from "../broker.ts";
 import { readScheduleEntry, recordName, type ScheduleTemplate } from "./entry.ts";
 import { ScheduleStore, type StorePlatform } from "./store.ts";
 
@@ -20,7 +20,7 @@ export async function assertStored(
   isDeclared: boolean,
 ): Promise<void> {
   const nameOf = ({ template }: RefusedSchedule): string => recordName({ name: template.name, isDeclared });
-  const store = queue && offers(queue, "records") ? new ScheduleStore(queue, platform) : undefined;
+  const store = queue && isFullQueue(queue) ? new ScheduleStore(queue, platform) : undefined;
   const records = await store?.named(refused.map(nameOf));
   for (const one of refused) {
     const record = records?.get(nameOf(one));

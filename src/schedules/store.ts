@@ -4,14 +4,13 @@
  * @module
  */
 import {
-  type BrokerQueue,
+  type FullQueue,
   MAIN_RECORD,
   MAX_RECORDS,
   type NewJob,
   type QueueRecord,
   type RecordPage,
   type RecordQuery,
-  type RecordQueue,
   type RecordWrite,
 } from "../broker.ts";
 import { withoutTakenId } from "../job/enqueue/taken_ids.ts";
@@ -33,21 +32,20 @@ export interface ScheduleChange {
 export type StorePlatform = Pick<Platform, "wallNow" | "randomId">;
 
 export class ScheduleStore {
-  readonly queue: RecordQueue;
+  readonly queue: FullQueue;
   readonly platform: StorePlatform;
   readonly send: Send;
   /** Returns how many jobs may be looked up together now. */
   readonly maxLookups: () => number;
 
-  /** @param queue has records. */
   constructor(
-    queue: BrokerQueue,
+    queue: FullQueue,
     platform: StorePlatform,
     send: Send = (_, call) => call(),
     maxLookups: () => number = () => 1,
   ) {
     this.maxLookups = maxLookups;
-    this.queue = queue as RecordQueue;
+    this.queue = queue;
     this.platform = platform;
     this.send = send;
   }

@@ -96,7 +96,7 @@ export const adminCases: readonly ConformanceCase[] = [
   },
   {
     name: "peek: ready jobs in the order in which they would come, at most limit",
-    needs: ["peek", "priority"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "a", "b", job("urgent", { priority: "high" }), job("idle", { priority: "low" }));
       const seen = await other.peek!("ready", 10);
@@ -228,7 +228,7 @@ export const adminCases: readonly ConformanceCase[] = [
   },
   {
     name: "peek: a search finds keys, and jobs of every state",
-    needs: ["peek", "keys", "keepDone", "delay"],
+    needs: ["full"],
     async run({ queue, other }) {
       const mine = { key: "Customer-7" };
       const find = async (state: JobState) => ids(await other.peek!(state, 10, { search: "customer-7" }));
@@ -318,7 +318,7 @@ export const adminCases: readonly ConformanceCase[] = [
   },
   {
     name: "redrive: keeps the priority",
-    needs: ["redrive", "priority"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, job("urgent", { priority: "high" }));
       await settle(queue, await take(queue), DEAD);

@@ -19,7 +19,7 @@ function append(
 export const appendCases: readonly ConformanceCase[] = [
   {
     name: "append: adds to the text of its own job, in order",
-    needs: ["save", "append"],
+    needs: ["full", "append"],
     async run({ queue }) {
       await put(queue, job("a", { saved: "z" }), "b", "c");
       const [a, b] = (await take(queue, 3, "lease")) as [Delivery, Delivery];
@@ -32,7 +32,7 @@ export const appendCases: readonly ConformanceCase[] = [
   },
   {
     name: "append: the text outlasts a release, a retry and an abandoned lease",
-    needs: ["save", "append", "abandon"],
+    needs: ["full", "append", "abandon"],
     async run({ queue }) {
       await put(queue, "a");
       for (const verdict of [RELEASE, RETRY, undefined]) {
@@ -45,7 +45,7 @@ export const appendCases: readonly ConformanceCase[] = [
   },
   {
     name: "append: it counts when the lease expires, and is lost after that",
-    needs: ["save", "append"],
+    needs: ["full", "append"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ leaseMs: shortMs });
       await put(queue, job("a", { saved: "0" }));
@@ -61,7 +61,7 @@ export const appendCases: readonly ConformanceCase[] = [
   },
   {
     name: "append: held, dead and finished jobs show the whole text",
-    needs: ["save", "append", "find", "peek", "runNow", "keepDone"],
+    needs: ["full", "append"],
     async run({ queue, other }) {
       const ends = { dead: DEAD, done: { kind: "ack", keep: { forMs: LONG_MS, most: 1 } } } as const;
       await put(queue, job("a", { saved: "0" }));
@@ -81,7 +81,7 @@ export const appendCases: readonly ConformanceCase[] = [
   },
   {
     name: "append: a verdict's text and a greater save replace all of it",
-    needs: ["save", "append"],
+    needs: ["full", "append"],
     async run({ queue }) {
       await put(queue, job("a", { saved: "1" }));
       const first = await takeOne(queue);
@@ -99,7 +99,7 @@ export const appendCases: readonly ConformanceCase[] = [
   },
   {
     name: "append: each verdict adds its text behind the saves, once",
-    needs: ["save", "append", "verdictAppend", "find", "runNow", "keepDone"],
+    needs: ["full", "append"],
     async run({ queue }) {
       const kept = { kind: "ack", keep: { forMs: LONG_MS, most: 1 } } as const;
       await put(queue, "a");
@@ -120,7 +120,7 @@ export const appendCases: readonly ConformanceCase[] = [
   },
   {
     name: "append: a verdict that is lost adds nothing, and the others of its request get their own results",
-    needs: ["save", "append", "verdictAppend", "abandon"],
+    needs: ["full", "append", "abandon"],
     async run({ queue }) {
       await put(queue, job("a", { saved: "a" }), job("b", { saved: "b" }), job("c", { saved: "c" }));
       const held = [await takeOne(queue), await takeOne(queue), await takeOne(queue)] as const;
@@ -133,7 +133,7 @@ export const appendCases: readonly ConformanceCase[] = [
   },
   {
     name: "append: a job that waits wakes with its whole text",
-    needs: ["save", "append", "verdictAppend", "signals"],
+    needs: ["full", "append"],
     async run({ queue }) {
       await put(queue, job("a", { saved: "0" }));
       await queue.signal!("a", "early", "1");

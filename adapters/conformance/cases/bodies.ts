@@ -172,7 +172,7 @@ export const bodyCases: readonly ConformanceCase[] = [
   },
   {
     name: "ids: every printable character and the full length",
-    needs: ["dedupe"],
+    needs: ["full"],
     async run({ queue }) {
       const printable = Array.from({ length: 94 }, (_, i) => String.fromCharCode(33 + i))
         .filter((one) => one !== "|")

@@ -23,11 +23,10 @@ async function cancelFirst(
 }
 
 function casesUnder(rule: string, rules: QueueRules): ConformanceCase[] {
-  const needs = ["cancel", "limits", "keys", "dedupe"] as const;
   return [
     {
       name: `cancel: a held job counts for \`${rule}\` until any verdict, but not a save`,
-      needs: [...needs, "save"],
+      needs: ["full"],
       async run(context) {
         for (const verdict of [ACK, RELEASE, RETRY, DEAD]) {
           const { queue, other, a } = await cancelFirst(context, { rules });
@@ -43,7 +42,7 @@ function casesUnder(rule: string, rules: QueueRules): ConformanceCase[] {
     },
     {
       name: `cancel: a held job counts for \`${rule}\` until its lease ends`,
-      needs: [...needs, "fenced", "abandon"],
+      needs: ["full", "fenced", "abandon"],
       async run(context) {
         const { queue, other, a } = await cancelFirst(context, { rules });
         const { deliveries, nextDueMs = 0 } = await claim(other, 1);
@@ -67,7 +66,7 @@ export const cancelCases: readonly ConformanceCase[] = [
   ...Object.entries(ONE_AT_A_TIME).flatMap(([rule, rules]) => casesUnder(rule, rules)),
   {
     name: "cancel: a held job that keeps its turn is gone for lookups and for its id",
-    needs: ["cancel", "keys", "dedupe", "find", "peek", "sizes"],
+    needs: ["full"],
     async run(context) {
       const { queue, other, a } = await cancelFirst(context, { rules: { perKey: { ordered: true } } });
       same([await other.find!("a"), await other.cancel!("a")], [undefined, undefined], "find and cancel");

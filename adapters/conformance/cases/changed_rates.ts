@@ -13,7 +13,7 @@ const perKey = (rate: Rate): QueueRules => ({ perKey: { rate } });
 export const changedRateCases: readonly ConformanceCase[] = [
   {
     name: "rates: a removed rate stops blocking at once",
-    needs: ["limits", "keys"],
+    needs: ["full"],
     async run({ open }) {
       for (const rules of [{ rate: DAILY }, perKey(DAILY)]) {
         const { queue } = await open({ rules });
@@ -26,7 +26,7 @@ export const changedRateCases: readonly ConformanceCase[] = [
   },
   {
     name: "rates: a loosened key rate counts for waiting jobs and for later ones",
-    needs: ["keys"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ rules: perKey(DAILY) });
       await put(queue, ...keyed("a1", "a2", "b1"));
@@ -41,7 +41,7 @@ export const changedRateCases: readonly ConformanceCase[] = [
   },
   {
     name: "rates: a key rate that stays, or is still strict, goes on blocking",
-    needs: ["limits", "keys"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open({ rules: perKey(DAILY) });
       await put(queue, ...keyed("a1", "a2"));
@@ -54,7 +54,7 @@ export const changedRateCases: readonly ConformanceCase[] = [
   },
   {
     name: "rates: removing a key rate shortens no delay and no retry",
-    needs: ["keys", "delay"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { rate: DAILY, ordered: true } } });
       await put(queue, ...keyed("a1", "a2"), job("b1", { key: "b", delayMs: LONG_MS }));
@@ -65,7 +65,7 @@ export const changedRateCases: readonly ConformanceCase[] = [
   },
   {
     name: "rates: a clear counts a job that only its key's rate delays as ready",
-    needs: ["keys", "delay", "clear", "peek"],
+    needs: ["full"],
     async run({ open }) {
       for (const [state, count, left] of [
         ["delayed", 2, ["a2", "a3", "b2"]],

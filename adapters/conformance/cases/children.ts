@@ -5,16 +5,14 @@
  */
 import { type Delivery, GONE, type JobMessage, MOST_SIGNALS_LENGTH, TOO_LARGE } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
-import type { CaseNeed, ConformanceCase } from "../run_cases.ts";
+import type { ConformanceCase } from "../run_cases.ts";
 import { invoke, ref, signalsOf, stateOf, waitFor } from "../signal_steps.ts";
 import { DEAD, ids, job, put, RETRY, settle, take } from "../steps.ts";
-
-const NEEDS: readonly CaseNeed[] = ["signals", "otherQueues"];
 
 export const childCases: readonly ConformanceCase[] = [
   {
     name: "children: are enqueued once, and each answer arrives once",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue, other, open }) {
       const { queue: theirs } = await open();
       const parent = ref(queue, "p");
@@ -33,7 +31,7 @@ export const childCases: readonly ConformanceCase[] = [
   },
   {
     name: "children: answer their own parent, if two jobs have its id",
-    needs: [...NEEDS, "unique"],
+    needs: ["full"],
     async run({ queue, open }) {
       const { queue: theirs } = await open();
       const parent = ref(queue, "p");
@@ -52,7 +50,7 @@ export const childCases: readonly ConformanceCase[] = [
   },
   {
     name: "children: a verdict without effect enqueues and sends nothing",
-    needs: ["signals"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "lost", "cancelled", "third");
       const held = [...(await take(queue, 1, "ends")), ...(await take(queue, 1))];
@@ -65,7 +63,7 @@ export const childCases: readonly ConformanceCase[] = [
   },
   {
     name: "children: one that is cancelled or cleared answers that it is gone",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue, open }) {
       const { queue: theirs } = await open();
       const names = ["dead", "held", "ready", "cleared"];
@@ -86,10 +84,9 @@ export const childCases: readonly ConformanceCase[] = [
   },
   {
     name: "children: are deleted with their parent in any state, and so are theirs",
-    needs: NEEDS,
-    async run({ open, broker }) {
-      const ways = ["waiting", "held", "retried", "dead", "cleared"];
-      for (const how of broker.capabilities.has("unique") ? [...ways, "replaced"] : ways) {
+    needs: ["full"],
+    async run({ open }) {
+      for (const how of ["waiting", "held", "retried", "dead", "cleared", "replaced"]) {
         const [{ queue }, { queue: theirs }] = [await open(), await open()];
         const parent = job("p", { dedupe: true, unique: "latest" });
         await put(queue, parent);
@@ -109,7 +106,7 @@ export const childCases: readonly ConformanceCase[] = [
   },
   {
     name: "children: can be checked, revived and cancelled by message",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue, open }) {
       const { queue: theirs } = await open();
       await put(queue, "p");
@@ -134,7 +131,7 @@ export const childCases: readonly ConformanceCase[] = [
   },
   {
     name: "children: an answer that does not fit arrives as too large",
-    needs: ["signals"],
+    needs: ["full"],
     async run({ queue }) {
       const parent = ref(queue, "p");
       await put(queue, "p");
@@ -148,7 +145,7 @@ export const childCases: readonly ConformanceCase[] = [
   },
   {
     name: "children: a moved job keeps its signals, its wait and its children",
-    needs: [...NEEDS, "moveOut"],
+    needs: ["full", "moveOut"],
     async run({ queue, open }) {
       const [{ queue: theirs }, { queue: target }] = [await open(), await open()];
       await put(queue, "p");

@@ -1,5 +1,5 @@
 /**
- * Cases for the capability `commit`. See `src/port/commit.ts`.
+ * Cases for commits. See `src/port/commit.ts`.
  *
  * @module
  */
@@ -58,7 +58,7 @@ async function isTaken(queue: BrokerQueue, id: string): Promise<boolean | undefi
 export const commitCases: readonly ConformanceCase[] = [
   {
     name: "commit: a save and each verdict write records, add jobs and wake jobs",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ open }) {
       for (const verdict of KINDS) {
         const [{ queue, other }, { queue: theirs }] = [await open(), await open()];
@@ -79,7 +79,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: has no effect after the lease has ended, or after a cancel",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ open }) {
       const [{ queue, other }, { queue: theirs }] = [await open(), await open()];
       await put(theirs, job("p", { delayMs: LONG_MS }));
@@ -100,7 +100,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: among the acks of one lease, only those that end their jobs write",
-    needs: ["commit", "atomic"],
+    needs: ["full", "atomic"],
     async run({ queue, other }) {
       await put(queue, "a", "b", "c", "d");
       const held = await take(queue);
@@ -119,7 +119,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: replaces and deletes records, and makes them due",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       const write = (name: string) => ({ name, ifVersion: undefined, version: "1", value: "old" });
       await other.writeRecords?.([write("a"), write("b")], []);
@@ -141,7 +141,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: stores the largest records, which can be listed and deleted",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "a");
       const names = idsOf("big:", 6);
@@ -161,7 +161,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: an enqueue stores the records of the jobs that it adds, and only once",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       const jobs = [
         withRecords("a", "a"),
@@ -186,7 +186,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: the jobs of a save and of each verdict bring their records, also to another queue",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ open }) {
       for (const verdict of KINDS) {
         const [{ queue, other }, { queue: theirs }] = [await open(), await open()];
@@ -209,7 +209,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: one enqueue stores thousands of records, and a range returns as many as its limit",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       const names = idsOf("r:", 3_000).sort();
       const jobs = idsOf("j", 200).map((id, at) => {
@@ -231,7 +231,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: a job that a save has added answers while its parent is held",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, open }) {
       const { queue: theirs } = await open();
       await put(queue, "p");
@@ -247,7 +247,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: any signal ends a wait for all names",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "a");
       await other.signal?.("a", "seen", "1");
@@ -259,7 +259,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: a wait forgets signals that it has seen, which frees their names and room",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       const large = "x".repeat(MOST_SIGNALS_LENGTH - 100);
       await put(queue, "a");
@@ -285,7 +285,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: a signal with a reserve leaves that much room for others",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "a");
       await other.signal?.("a", "one", "x".repeat(MOST_SIGNALS_LENGTH - 2_000));
@@ -298,7 +298,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: a wait can keep the children of the one before",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, open }) {
       const { queue: theirs } = await open();
       await put(queue, "p");
@@ -311,7 +311,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: watchers are notified when a held job gets a signal or an answer",
-    needs: ["commit", "wake"],
+    needs: ["full", "wake"],
     async run({ queue, other, until }) {
       await put(queue, "a", "b", "c");
       await queue.settle((await take(queue, 2)).map((delivery) => ({ delivery, verdict: SAVE })));
@@ -328,7 +328,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: an ack and a dead letter can keep their id for longer than the window",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ dedupeWindowMs: shortMs });
       await put(queue, ...["done", "dead"].map((id) => job(id, { dedupe: true })));
@@ -344,7 +344,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: forget deletes a job that is done, and frees its id",
-    needs: ["commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, job("a", { dedupe: true }));
       same(await other.forget?.("a"), false, "a job that is ready");
@@ -357,7 +357,7 @@ export const commitCases: readonly ConformanceCase[] = [
   },
   {
     name: "commit: an ack can count its job as a cancelled member",
-    needs: ["commit", "groups"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, ...group(queue, "g", 1), ...group(queue, "h", 1, { onCancelled: "continue" }));
       await settle(queue, await take(queue), { ...KEEP, member: "cancelled" });

@@ -10,7 +10,7 @@ import { DEAD, job, put, settle, take } from "../steps.ts";
 export const deleteDeadCases: readonly ConformanceCase[] = [
   {
     name: "deleteDead: deletes the oldest dead letter with an id, and no live job",
-    needs: ["deleteDead", "commit", "peek"],
+    needs: ["full"],
     async run({ queue }) {
       const bodies = [..."abcdefghijkl"];
       for (const body of bodies) {
@@ -28,7 +28,7 @@ export const deleteDeadCases: readonly ConformanceCase[] = [
   },
   {
     name: "deleteDead: calls for different ids may be in flight together",
-    needs: ["deleteDead", "commit", "peek"],
+    needs: ["full"],
     async run({ queue }) {
       for (const id of ["a", "b", "c"]) {
         await put(queue, job(id));

@@ -39,7 +39,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
   shared(REPEATED_ENQUEUE),
   {
     name: "enqueue: a request sent again answers as it did, even when its jobs are finished",
-    needs: ["dedupe", "atomic"],
+    needs: ["full", "atomic"],
     async run({ queue, fresh }) {
       const request = fresh("request");
       const jobs = [job("a"), job("b", { dedupe: true }), job("b", { dedupe: true })];
@@ -50,7 +50,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
   },
   {
     name: "enqueue: copies of a request sent at the same time add its jobs once",
-    needs: ["dedupe"],
+    needs: ["full"],
     async run({ queue, other, fresh }) {
       const request = fresh("request");
       const jobs = [job("a"), job("b")];
@@ -69,7 +69,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
   },
   {
     name: "enqueue: requests are distinguished only by their id",
-    needs: ["dedupe"],
+    needs: ["full"],
     async run({ queue, fresh }) {
       await queue.enqueue(fresh("request"), [job("a")]);
       await queue.enqueue(fresh("request"), [job("a")]);
@@ -78,7 +78,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
   },
   {
     name: "dedupe: a second job of an id is kept out, even when the first is finished",
-    needs: ["dedupe"],
+    needs: ["full"],
     async run({ queue, other }) {
       const one = job("a", { dedupe: true });
       same((await put(queue, one))[0]?.duplicate, false, "the first");
@@ -93,7 +93,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
   },
   {
     name: "dedupe: within one request too, and only the copy is kept out",
-    needs: ["dedupe"],
+    needs: ["full"],
     async run({ queue }) {
       const answers = await put(
         queue,
@@ -112,7 +112,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
   },
   {
     name: "dedupe: after its window an id may be used again",
-    needs: ["dedupe"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ dedupeWindowMs: shortMs });
       const one = job("a", { dedupe: true });
@@ -125,7 +125,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
   },
   {
     name: "dedupe: a copy does not lengthen the window",
-    needs: ["dedupe"],
+    needs: ["full"],
     async run({ open, shortMs, passMs }) {
       const { queue } = await open({ dedupeWindowMs: shortMs });
       const one = job("a", { dedupe: true });
@@ -172,7 +172,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
   },
   {
     name: "names: queues whose names look alike do not mix",
-    needs: ["sizes", "peek", "dedupe"],
+    needs: ["full"],
     async run({ open, fresh }) {
       const base = fresh("q");
       const names = [base, `${base}_b`, `${base}-b`, `${base}b`, base.toUpperCase(), `_${base}`];
@@ -237,16 +237,17 @@ export const enqueueCases: readonly ConformanceCase[] = [
     },
   },
   {
-    name: "names: queues with dots and colons share nothing with queues of similar names",
-    needs: ["dottedNames"],
+    name: "names: queues of similar names share nothing, also with dots and colons",
+    needs: [],
     async run({ broker, open, fresh, passShort }) {
       const base = fresh("q");
       const ends = ["", ".b", ":b", "_b", "-b", ".dead", ":dead", ".high", ".:".repeat(50)];
-      const names = [...ends.map((end) => (base + end).slice(0, 100)), `b.${base}`];
+      const similar = [...ends.map((end) => (base + end).slice(0, 100)), `b.${base}`];
+      const names = similar.filter((name) => broker.capabilities.has("dottedNames") || !/[.:]/.test(name));
       const pairs: QueuePair[] = [];
       for (const name of names) pairs.push(await open({ name }));
       const delayMs = broker.capabilities.has("delay") ? 1 : 0;
-      const dedupe = broker.capabilities.has("dedupe");
+      const dedupe = broker.capabilities.has("full");
       for (const { queue } of pairs) await put(queue, job("same", { body: queue.name, delayMs, dedupe }));
       await passShort();
       for (const [index, { other }] of pairs.entries()) {

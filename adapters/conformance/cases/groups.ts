@@ -6,23 +6,22 @@
 import type { NewGroup, NewJob, Verdict } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
 import { counted, countsOf, finish, group, outcomeOf } from "../group_steps.ts";
-import type { CaseNeed, ConformanceCase } from "../run_cases.ts";
+import type { ConformanceCase } from "../run_cases.ts";
 import { bytes, counts, DEAD, ids, job, put, RETRY, settle, take, takeOne } from "../steps.ts";
 
-const NEEDS: readonly CaseNeed[] = ["groups"];
 const DONE: Verdict = { kind: "ack", member: "done" };
 const DAY_MS = 86_400_000;
 
 export const groupCases: readonly ConformanceCase[] = [
   {
     name: "groups: the pending job comes once, with its options and the counts",
-    needs: NEEDS,
-    async run({ queue, other, broker }) {
+    needs: ["full"],
+    async run({ queue, other }) {
       const pending: Partial<NewJob> = {
         body: new Uint8Array([0, 255]),
         headers: { trace: '"eddy-after":"' },
         priority: "high",
-        key: broker.capabilities.has("keys") ? '"eddy-after":"' : undefined,
+        key: '"eddy-after":"',
       };
       const members = group(queue, "g", 3, { pending });
       await queue.enqueue("request", members);
@@ -47,7 +46,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: last as long as their members",
-    needs: [...NEEDS, "simulatedTime"],
+    needs: ["full", "simulatedTime"],
     async run({ queue, passMs }) {
       await put(queue, ...group(queue, "g", 2));
       await finish(queue);
@@ -60,7 +59,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: wait for dead members until they are done",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, ...group(queue, "g", 2));
       await settle(queue, await take(queue), DEAD);
@@ -74,7 +73,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: can continue without dead members, and count each member once",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, ...group(queue, "g", 3, { onDead: "continue" }));
       await settle(queue, await take(queue, 2), DEAD);
@@ -92,7 +91,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: a policy can cancel the group, and the other members go on",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       await put(
         queue,
@@ -110,7 +109,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: can continue without members that are cancelled or cleared in any state",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, ...group(queue, "g", 9, { onCancelled: "continue", members: { key: "k" } }));
       await settle(queue, await take(queue, 2), DEAD);
@@ -125,7 +124,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: a pending job can be found, cancelled and run now",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue, open, passShort }) {
       const { queue: target } = await open();
       for (const id of ["a", "b", "c"]) await put(queue, ...group(queue, id, 2, { target: target.name }));
@@ -159,7 +158,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: a pending job comes after an unfinished job with its id, and before an ended one",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "after-g", ...group(queue, "g", 1));
       same((await queue.find!("after-g"))?.state, "ready", "the state beside a ready job");
@@ -174,7 +173,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: are listed in pages",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       for (const id of ["b", "C", "a"]) await put(queue, ...group(queue, id, 1));
       same(ids(await queue.groups!({ after: "", limit: 2 })), ["C", "a"], "the first page");
@@ -184,7 +183,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: an outer one waits for the pending jobs of inner ones",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, ...group(queue, "o", 2));
       await finish(queue, ...group(queue, "a", 1), ...group(queue, "b", 1));
@@ -198,7 +197,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: an outer one does not wait for a job that never comes",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       await put(
         queue,
@@ -220,7 +219,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: one that moves completes only when its counts have arrived",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, ...group(queue, "out", 1));
       await queue.changeGroup!({ kind: "leave", id: "out" });
@@ -245,7 +244,7 @@ export const groupCases: readonly ConformanceCase[] = [
   },
   {
     name: "groups: one that has moved adds its pending job to another queue",
-    needs: NEEDS,
+    needs: ["full"],
     async run({ queue, open, passShort }) {
       const { queue: target } = await open();
       for (const id of ["a", "b"]) {

@@ -20,7 +20,7 @@ async function read(queue: BrokerQueue): Promise<readonly string[]> {
 export const historyCases: readonly ConformanceCase[] = [
   {
     name: "history: entries travel with verdicts and claims, and belong to one queue",
-    needs: ["history", "exchange"],
+    needs: ["full", "history", "exchange"],
     async run({ queue, other, open }) {
       await put(queue, "a", "b");
       const add = String.raw`[{"a":"\\ ' %s ~|,"}]`;
@@ -39,7 +39,7 @@ export const historyCases: readonly ConformanceCase[] = [
   },
   {
     name: "history: an overview has the sizes, and needs no open",
-    needs: ["history", "exchange", "sizes"],
+    needs: ["full", "history", "exchange"],
     async run({ queue, connect, fresh }) {
       await put(queue, "a", "b", "c");
       await take(queue, 1);
@@ -53,7 +53,7 @@ export const historyCases: readonly ConformanceCase[] = [
   },
   {
     name: "history: only the first summary replaces entries, and later entries stay",
-    needs: ["history", "exchange"],
+    needs: ["full", "history", "exchange"],
     async run({ queue, other }) {
       await write(queue, { replace: { ifStartsWith: "x", count: 1, by: "of nothing" }, add: "[%a. 1" });
       for (const add of ["b", "c"]) await write(queue, { add });
@@ -67,7 +67,7 @@ export const historyCases: readonly ConformanceCase[] = [
   },
   {
     name: "history: is returned when a summary is due, and is bounded without one",
-    needs: ["history", "exchange"],
+    needs: ["full", "history", "exchange"],
     async run({ queue }) {
       const all = Array.from({ length: MAX_HISTORY_ENTRIES }, (_, index) => `e${index}`);
       for (const [index, add] of all.entries()) {

@@ -17,7 +17,7 @@ async function takeOne(queue: BrokerQueue): Promise<Delivery> {
 export const idCases: readonly ConformanceCase[] = [
   {
     name: "ids: an id stays taken while its job waits, is delayed or runs, however long that takes",
-    needs: ["lastingIds", "delay"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ dedupeWindowMs: shortMs });
       await put(queue, job("held", { dedupe: true }));
@@ -34,7 +34,7 @@ export const idCases: readonly ConformanceCase[] = [
   },
   {
     name: "ids: the window begins when the job is finished",
-    needs: ["lastingIds"],
+    needs: ["full"],
     async run({ open, shortMs, passMs, passShort }) {
       const { queue, other } = await open({ dedupeWindowMs: shortMs });
       await put(queue, job("a", { dedupe: true }));
@@ -52,7 +52,7 @@ export const idCases: readonly ConformanceCase[] = [
   },
   {
     name: "ids: a lease that expires does not free the id",
-    needs: ["lastingIds"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ dedupeWindowMs: shortMs, leaseMs: shortMs });
       await put(queue, job("a", { dedupe: true }));
@@ -71,7 +71,7 @@ export const idCases: readonly ConformanceCase[] = [
   },
   {
     name: "ids: an ack sent again leaves the id to the next job",
-    needs: ["lastingIds"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ dedupeWindowMs: shortMs });
       await put(queue, job("a", { dedupe: true }));
@@ -86,7 +86,7 @@ export const idCases: readonly ConformanceCase[] = [
   },
   {
     name: "ids: a dead letter's id is free after the window, and taken again once it is redriven",
-    needs: ["lastingIds", "redrive"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ dedupeWindowMs: shortMs });
       await put(queue, job("a", { dedupe: true }), job("b", { dedupe: true }));
@@ -112,7 +112,7 @@ export const idCases: readonly ConformanceCase[] = [
   },
   {
     name: "ids: clearing jobs frees their ids at once, and no others",
-    needs: ["lastingIds", "clear", "delay"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, job("dead", { dedupe: true }), job("held", { dedupe: true }));
       await settle(queue, [await takeOne(queue)], DEAD);
@@ -135,7 +135,7 @@ export const idCases: readonly ConformanceCase[] = [
   },
   {
     name: "ids: a window of 0 frees an id as soon as its job is finished, and a request sent again still counts once",
-    needs: ["lastingIds"],
+    needs: ["full"],
     async run({ open, fresh }) {
       const { queue } = await open({ dedupeWindowMs: 0 });
       const request = fresh("request");
@@ -150,7 +150,7 @@ export const idCases: readonly ConformanceCase[] = [
   },
   {
     name: "ids: jobs whose ids the caller did not choose neither take nor free an id",
-    needs: ["lastingIds"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "a");
       same(await isTaken(queue, "a"), false, "beside a job with the same generated id");

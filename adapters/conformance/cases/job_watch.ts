@@ -25,7 +25,7 @@ async function expectReport(
 function reportsCase(what: string, verdict: Settlement["verdict"], endsOnly: boolean): ConformanceCase {
   return {
     name: `watchJob: reports ${what}`,
-    needs: ["watchJob", "keepDone", verdict.isAppended ? "append" : "save", "dedupe"],
+    needs: verdict.isAppended ? ["full", "watchJob", "append"] : ["full", "watchJob"],
     async run(context) {
       const { queue, other } = context;
       await put(queue, job("a", { dedupe: true }));
@@ -56,7 +56,7 @@ export const jobWatchCases: readonly ConformanceCase[] = [
   reportsCase("an append", { kind: "save", saved: "1", isAppended: true }, false),
   {
     name: "watchJob: reports a cancel",
-    needs: ["watchJob", "cancel", "dedupe"],
+    needs: ["full", "watchJob"],
     async run(context) {
       const { queue, other } = context;
       await put(queue, job("a", { dedupe: true }));
@@ -65,7 +65,7 @@ export const jobWatchCases: readonly ConformanceCase[] = [
   },
   {
     name: "watchJob: reports the end of a job that is enqueued later, and acked with others",
-    needs: ["watchJob", "keepDone", "dedupe"],
+    needs: ["full", "watchJob"],
     async run(context) {
       const { queue, other } = context;
       await expectReport(context, other, true, "the end", async () => {
@@ -76,7 +76,7 @@ export const jobWatchCases: readonly ConformanceCase[] = [
   },
   {
     name: "watchJob: closing one of two watches of a job leaves the other",
-    needs: ["watchJob", "keepDone", "save", "dedupe"],
+    needs: ["full", "watchJob"],
     async run(context) {
       const { queue, other } = context;
       await put(queue, job("a", { dedupe: true }));
@@ -95,7 +95,7 @@ export const jobWatchCases: readonly ConformanceCase[] = [
   },
   {
     name: "publish: passes exact texts to all watches of the job, and to no others",
-    needs: ["watchJob", "publish"],
+    needs: ["full", "watchJob", "publish"],
     async run({ queue, other, until }) {
       const id = "a,/%2F*?#";
       const [near, far, stranger] = [
@@ -124,7 +124,7 @@ export const jobWatchCases: readonly ConformanceCase[] = [
   },
   {
     name: "publish: returns false unless a watch of the job takes texts",
-    needs: ["watchJob", "publish"],
+    needs: ["full", "watchJob", "publish"],
     async run({ queue, other, open }) {
       same(await queue.publish!("a", "1"), false, "without a watch");
       const watches = [
@@ -138,7 +138,7 @@ export const jobWatchCases: readonly ConformanceCase[] = [
   },
   {
     name: "publish: a watch that takes texts gets its reports too, beside one that does not",
-    needs: ["watchJob", "publish", "keepDone", "save", "dedupe"],
+    needs: ["full", "watchJob", "publish"],
     async run(context) {
       const { queue, other, until } = context;
       await put(queue, job("a", { dedupe: true }));

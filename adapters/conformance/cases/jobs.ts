@@ -32,7 +32,7 @@ function following(queue: string, ...names: string[]): Verdict {
 export const jobCases: readonly ConformanceCase[] = [
   {
     name: "save: the text stays with the job until it is done",
-    needs: ["save"],
+    needs: ["full"],
     async run({ queue, other, broker }) {
       await put(queue, job("a", { saved: "0" }), "b");
       const [a, b] = (await take(queue, 2)) as [Delivery, Delivery];
@@ -51,7 +51,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "save: it counts when the lease runs out, and is lost after that",
-    needs: ["save"],
+    needs: ["full"],
     async run({ open, passShort, shortMs }) {
       const { queue } = await open({ leaseMs: shortMs });
       await put(queue, "a");
@@ -69,7 +69,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "save: a repeated claim returns what was saved since",
-    needs: ["save"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "a");
       const [a] = (await take(queue, 1, "lease")) as [Delivery];
@@ -79,7 +79,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "save: a late copy of an older save does not replace a newer one",
-    needs: ["save"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, job("a", { saved: "0" }));
       const [a] = (await take(queue, 1)) as [Delivery];
@@ -94,7 +94,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "save: dead letters keep the text, also when they run again",
-    needs: ["save", "redrive", "peek"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "a");
       const [a] = (await take(queue, 1)) as [Delivery];
@@ -106,7 +106,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "retry: a free one does not count as an attempt",
-    needs: ["save"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "a");
       await settle(queue, await take(queue, 1), { kind: "retry", delayMs: 0, isFree: true });
@@ -115,7 +115,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "find: a job in each state",
-    needs: ["find", "delay", "save"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "dead", "held", "ready", job("delayed", { delayMs: DAY_MS, saved: "1" }));
       const [dead] = (await take(queue, 2)) as [Delivery];
@@ -142,7 +142,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "find: among thousands, and after jobs have moved",
-    needs: ["find", "priority"],
+    needs: ["full"],
     async run({ queue }) {
       const many = Array.from({ length: 900 }, (_, i) =>
         job(`j${i}`, { priority: i % 3 ? "normal" : "low" }),
@@ -158,7 +158,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "cancel: a job that waits never runs",
-    needs: ["cancel", "delay", "priority", "redrive"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "dead", "returned");
       const [dead, returned] = (await take(queue, 2)) as [Delivery, Delivery];
@@ -182,7 +182,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "cancel: it frees the job's id",
-    needs: ["cancel", "dedupe"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, job("a", { dedupe: true }));
       await queue.cancel!("a");
@@ -191,7 +191,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "cancel: renewals report a held job, and its verdict has no effect",
-    needs: ["cancel"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "a", "b", "c");
       const [a, b] = (await take(queue, 2)) as [Delivery, Delivery];
@@ -209,7 +209,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "cancel: the job does not come back when its lease runs out",
-    needs: ["cancel"],
+    needs: ["full"],
     async run({ open, passShort, shortMs }) {
       const { queue, other } = await open({ leaseMs: shortMs });
       await put(queue, "a", "b");
@@ -221,7 +221,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "cancel: watchers are notified about a held job",
-    needs: ["cancel", "wake"],
+    needs: ["full", "wake"],
     async run({ queue, other, until }) {
       await put(queue, "a", "b");
       await take(queue, 1);
@@ -239,7 +239,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "runNow: a delayed job and a dead letter",
-    needs: ["runNow", "delay"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "dead", "ready", job("delayed", { delayMs: DAY_MS }));
       await settle(queue, await take(queue, 1), DEAD);
@@ -253,7 +253,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "keepDone: a finished job can be found, with its result",
-    needs: ["keepDone", "find", "save"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, job("a", { headers: { trace: "1" } }), "b");
       const [a, b] = (await take(queue, 2)) as [Delivery, Delivery];
@@ -286,14 +286,11 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "keepDone: a later job with the same id is found first, until it is done",
-    needs: ["keepDone", "find", "dedupe", "delay"],
-    async run({ open, broker, passShort }) {
-      // Other engines take an id for some time from its enqueue.
-      const isFreeAtOnce = broker.capabilities.has("lastingIds");
-      const { queue } = await open({ dedupeWindowMs: isFreeAtOnce ? 0 : 100 });
+    needs: ["full"],
+    async run({ open }) {
+      const { queue } = await open({ dedupeWindowMs: 0 });
       const states: (JobState | undefined)[] = [];
       for (const verdict of [keeping(), DEAD, keeping()]) {
-        if (!isFreeAtOnce) await passShort();
         await put(queue, job("a", { dedupe: true }));
         states.push(await stateOf(queue, "a"));
         const held = await take(queue, 1);
@@ -318,7 +315,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "keepDone: it ends with the time and with the number of jobs",
-    needs: ["keepDone", "find", "peek", "clear"],
+    needs: ["full"],
     async run({ queue, passShort, shortMs }) {
       await put(queue, "a", "b", "c", "d");
       for (const delivery of await take(queue)) await settle(queue, [delivery], keeping({ most: 2 }));
@@ -337,7 +334,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "follow-ups: they exist exactly if the ack took effect",
-    needs: ["followUps"],
+    needs: ["full"],
     async run({ queue, other, broker, open, passShort, shortMs }) {
       await put(queue, "a");
       const [a] = (await take(queue, 1)) as [Delivery];
@@ -359,7 +356,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "follow-ups: with their options",
-    needs: ["followUps", "delay", "dedupe", "priority", "save", "find"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "a", job("taken", { dedupe: true }));
       const [a] = (await take(queue, 1)) as [Delivery];
@@ -382,7 +379,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "follow-ups: in another queue, and its workers are woken",
-    needs: ["otherQueues", "wake"],
+    needs: ["full", "wake"],
     async run({ queue, open, until }) {
       const next = await open();
       let wakes = 0;
@@ -399,7 +396,7 @@ export const jobCases: readonly ConformanceCase[] = [
   },
   {
     name: "follow-ups: the job of a group comes with its last ack",
-    needs: ["followUps"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "a", "b", "c");
       const deliveries = await take(queue);

@@ -18,7 +18,7 @@ async function taken(queue: BrokerQueue): Promise<string[]> {
 export const keyLimitCases: readonly ConformanceCase[] = [
   {
     name: "key limits: one key is raised, lowered and reset, and the others keep the queue's rule",
-    needs: ["keys", "limitKey"],
+    needs: ["full"],
     async run({ open }) {
       const { queue, other } = await open({ rules: { perKey: { running: 2 } } });
       await put(queue, ...ofKey("a", 9), ...ofKey("b", 3));
@@ -38,7 +38,7 @@ export const keyLimitCases: readonly ConformanceCase[] = [
   },
   {
     name: "key limits: a job that was ready before its limit was lowered or removed waits again",
-    needs: ["keys", "limitKey"],
+    needs: ["full"],
     async run({ open }) {
       for (const lower of [{ running: 2 }, undefined]) {
         const { queue, other } = await open({ rules: { perKey: { running: 2 } } });
@@ -59,7 +59,7 @@ export const keyLimitCases: readonly ConformanceCase[] = [
   },
   {
     name: "key limits: they need no rule and no job, and outlast the rules of other workers",
-    needs: ["keys", "limitKey", "sizes"],
+    needs: ["full"],
     async run({ open, queue, other }) {
       await other.limitKey?.("a", { running: 1 });
       await put(queue, ...ofKey("a", 4), ...ofKey("b", 2));
@@ -78,7 +78,7 @@ export const keyLimitCases: readonly ConformanceCase[] = [
   },
   {
     name: "key limits: a key's own rate replaces the queue's, and a looser one counts for waiting jobs",
-    needs: ["keys", "limitKey"],
+    needs: ["full"],
     async run({ open, queue, other, shortMs, passShort }) {
       await other.limitKey?.("a", { rate: DAILY });
       await put(queue, ...ofKey("a", 4), ...ofKey("b", 2));
@@ -100,7 +100,7 @@ export const keyLimitCases: readonly ConformanceCase[] = [
   },
   {
     name: "key limits: a field that is left out falls back on the queue's rule",
-    needs: ["keys", "limitKey"],
+    needs: ["full"],
     async run({ open, passShort }) {
       const { queue } = await open({ rules: { perKey: { running: 1, rate: DAILY } } });
       await queue.limitKey?.("a", { running: 5 });
@@ -115,7 +115,7 @@ export const keyLimitCases: readonly ConformanceCase[] = [
   },
   {
     name: "key limits: under `ordered`, a key still runs one job at a time, in order",
-    needs: ["keys", "limitKey", "delay", "runNow"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
       await queue.limitKey?.("a", { running: 5 });
@@ -131,7 +131,7 @@ export const keyLimitCases: readonly ConformanceCase[] = [
   },
   {
     name: "key limits: an urgent job passes its key's rate, but not its running jobs",
-    needs: ["keys", "limitKey", "urgentSignals"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { running: 1 } } });
       await queue.limitKey?.("a", { running: 2, rate: DAILY });
@@ -145,7 +145,7 @@ export const keyLimitCases: readonly ConformanceCase[] = [
   },
   {
     name: "key limits: a raise wakes the watches",
-    needs: ["keys", "limitKey", "wake"],
+    needs: ["full", "wake"],
     async run({ open, until, passShort }) {
       const { queue, other } = await open({ rules: { perKey: { running: 1 } } });
       await put(queue, ...ofKey("a", 2));
@@ -164,7 +164,7 @@ export const keyLimitCases: readonly ConformanceCase[] = [
   },
   {
     name: "key limits: a queue has a limited number of them",
-    needs: ["keys", "limitKey"],
+    needs: ["full"],
     async run({ queue, other }) {
       same([await queue.limitKey?.("none"), await queue.limitedKeys?.()], [true, []], "at first");
       const [last = "", ...keys] = idsOf("k", MAX_LIMITED_KEYS);

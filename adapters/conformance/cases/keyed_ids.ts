@@ -63,7 +63,7 @@ async function arrived(queue: BrokerQueue, jobs: readonly NewJob[], what: string
 export const keyedIdCases: readonly ConformanceCase[] = [
   {
     name: "keyed ids: an id knows its key in every state of its job",
-    needs: ["keyedIds", "redrive", "runNow"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, of("a", { delayMs: LONG_MS }));
       await isHeldByA(other, "delayed");
@@ -81,7 +81,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: the key lasts as long as the id is taken, and no longer",
-    needs: ["keyedIds", "commit", "redrive"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const opened = () => open({ dedupeWindowMs: shortMs });
       const [plain, kept, redriven] = [await opened(), await opened(), await opened()];
@@ -107,7 +107,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: a cancel frees the id for another key",
-    needs: ["keyedIds", "cancel"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, of("b"));
       await queue.cancel!("x");
@@ -117,7 +117,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: a holder without a key makes plain duplicates",
-    needs: ["keyedIds"],
+    needs: ["full"],
     async run({ queue }) {
       same(await answersTo(queue, of(undefined), of("a")), ["added", "duplicate"], "ready");
       await drain(queue);
@@ -126,7 +126,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: two keys in one request, which has the same answer when it is repeated",
-    needs: ["keyedIds"],
+    needs: ["full"],
     async run({ queue, other }) {
       const jobs = [of("a"), of("b"), of("a"), of("b", { id: "y" }), of(undefined)];
       const expected = ["added", "other key", "duplicate", "added", "duplicate"];
@@ -137,7 +137,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: with untilStarted, the key holds the id while its job waits",
-    needs: ["keyedIds", "unique"],
+    needs: ["full"],
     async run({ queue, other }) {
       const unique = "untilStarted";
       await put(queue, of("a", { unique }));
@@ -150,7 +150,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: latest never replaces a job of another key",
-    needs: ["keyedIds", "unique"],
+    needs: ["full"],
     async run({ queue, other }) {
       const latest = (key: string | undefined, more?: Partial<NewJob>) =>
         of(key, { unique: "latest", ...more });
@@ -168,7 +168,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: replacesDone does not take the id from another key",
-    needs: ["keyedIds", "replacesDone", "commit", "find"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, of("a"));
       await isHeldByA(other, "ready", REPLACES);
@@ -183,7 +183,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: a follow-up of any verdict or save arrives once, without the taken id",
-    needs: ["keyedIds", "commit", "unique", "find"],
+    needs: ["full"],
     async run({ open }) {
       const verdicts: Settlement["verdict"][] = [
         ACK,
@@ -208,7 +208,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: a follow-up with latest leaves another key's job",
-    needs: ["keyedIds", "followUps", "unique", "find"],
+    needs: ["full"],
     async run({ queue }) {
       const next = of("b", { unique: "latest" });
       await put(queue, of("a", { unique: "latest", delayMs: LONG_MS }), "parent");
@@ -218,7 +218,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: a job that is written with records arrives without the taken id",
-    needs: ["keyedIds", "writeRecords", "find"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, of("a", { delayMs: LONG_MS }));
       const write = { name: "record", ifVersion: undefined, version: "1", value: "" };
@@ -228,7 +228,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: the last job of a group arrives without the taken id, and with the counts",
-    needs: ["keyedIds", "groups", "find"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open();
       for (const target of [queue, (await open()).queue]) {
@@ -246,7 +246,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: a cancelled group leaves the finished job of another key",
-    needs: ["keyedIds", "groups", "keepDone", "find"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, of("a"));
       await settle(queue, await take(queue), KEEP);
@@ -257,7 +257,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: a moved job arrives without the taken id",
-    needs: ["keyedIds", "moveOut", "find"],
+    needs: ["full", "moveOut"],
     async run({ queue }) {
       await put(queue, of("a", { delayMs: LONG_MS }));
       const jobs = [of("b"), of("a")].map(({ delayMs: _, ...one }) => ({
@@ -271,7 +271,7 @@ export const keyedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "keyed ids: an exchange names the follow-ups that were plain duplicates",
-    needs: ["keyedIds", "exchange", "followUps"],
+    needs: ["full", "exchange"],
     async run({ queue }) {
       await put(queue, of("a", { delayMs: LONG_MS }), "parent");
       const enqueue = [of("b"), of("a"), of("a", { id: "y" })].map((one) => followUp(queue, one));

@@ -24,7 +24,7 @@ import { stopwatch } from "../stopwatch.ts";
 export const keyCases: readonly ConformanceCase[] = [
   {
     name: "keys: keys take turns, and jobs without one are not held up",
-    needs: ["keys"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, ...ofKey("a", 4), ...ofKey("b", 2), "free");
       same(await oneByOne(other), ["a1", "b1", "free", "a2", "b2", "a3", "a4"], "one by one");
@@ -36,7 +36,7 @@ export const keyCases: readonly ConformanceCase[] = [
   },
   {
     name: "keys: jobs that wait for their key count as ready",
-    needs: ["keys", "sizes", "peek", "clear", "find", "cancel"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, ...ofKey("a", 4));
       const { ready, waiting } = (await other.sizes?.()) ?? {};
@@ -54,7 +54,7 @@ export const keyCases: readonly ConformanceCase[] = [
   shared(RUNNING_PER_KEY),
   {
     name: "keys: a retry with a delay lets the next jobs of its key run",
-    needs: ["keys", "delay"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ rules: { perKey: { running: 1 } } });
       await put(queue, ...ofKey("a", 3));
@@ -70,7 +70,7 @@ export const keyCases: readonly ConformanceCase[] = [
   shared(ORDERED_KEY),
   {
     name: "keys: a retry with `keepsTurn` holds up its key until the job is claimed or cancelled",
-    needs: ["keys", "commit", "cancel", "runNow"],
+    needs: ["full"],
     async run({ open }) {
       const { queue, other } = await open();
       const keepsTurn = { kind: "retry", delayMs: LONG_MS, isFree: true, keepsTurn: true } as const;
@@ -87,7 +87,7 @@ export const keyCases: readonly ConformanceCase[] = [
   },
   {
     name: "keys: with `ordered`, a lease that expires does not change the order",
-    needs: ["keys", "fenced"],
+    needs: ["full", "fenced"],
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ rules: { perKey: { ordered: true } }, leaseMs: shortMs });
       await put(queue, ...ofKey("a", 2));
@@ -98,7 +98,7 @@ export const keyCases: readonly ConformanceCase[] = [
   },
   {
     name: "keys: a held job that is cancelled ends its turn",
-    needs: ["keys", "cancel"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
       await put(queue, ...ofKey("a", 3));
@@ -110,7 +110,7 @@ export const keyCases: readonly ConformanceCase[] = [
   },
   {
     name: "keys: a delayed job joins the line of its key when it is due",
-    needs: ["keys", "delay"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
       await put(queue, job("late", { key: "a", delayMs: shortMs }), ...ofKey("a", 2));
@@ -124,7 +124,7 @@ export const keyCases: readonly ConformanceCase[] = [
   },
   {
     name: "keys: `rate` spreads the jobs of a key evenly",
-    needs: ["keys", "delay"],
+    needs: ["full"],
     async run({ open, shortMs, passMs }) {
       const { queue } = await open({ rules: { perKey: { rate: { jobs: 2, perMs: shortMs * 2 } } } });
       await put(queue, ...ofKey("a", 3), ...ofKey("b", 1));
@@ -138,7 +138,7 @@ export const keyCases: readonly ConformanceCase[] = [
   },
   {
     name: "keys: with `rate`, a job that was ready for long does not bring the next one along",
-    needs: ["keys", "delay"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ rules: { perKey: { rate: { jobs: 1, perMs: shortMs } } } });
       await put(queue, ...ofKey("a", 3));
@@ -150,7 +150,7 @@ export const keyCases: readonly ConformanceCase[] = [
   },
   {
     name: "keys: dead letters that are redriven join the line of their key",
-    needs: ["keys", "redrive"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
       await put(queue, ...ofKey("a", 3));
@@ -161,7 +161,7 @@ export const keyCases: readonly ConformanceCase[] = [
   },
   {
     name: "keys: no job of a key with very many jobs is lost, and others do not wait for it",
-    needs: ["keys"],
+    needs: ["full"],
     async run({ queue }) {
       for (let n = 0; n < 10; n += 1)
         await put(queue, ...idsOf(`hog-${n}-`, 100).map((id) => job(id, { key: "hog" })));
@@ -186,7 +186,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   shared(UNIQUE_UNTIL_STARTED),
   {
     name: 'unique: "untilStarted" leaves no window after the end',
-    needs: ["unique"],
+    needs: ["full"],
     async run({ queue }) {
       const one = job("a", { dedupe: true, unique: "untilStarted" });
       for (let n = 0; n < 3; n += 1) {
@@ -197,7 +197,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   },
   {
     name: 'unique: "latest" replaces the job that waits, with its delay and body',
-    needs: ["unique", "delay", "sizes"],
+    needs: ["full"],
     async run({ queue, other, shortMs, passMs, passShort }) {
       const version = (body: string, delayMs: number) =>
         job("a", { body, delayMs, dedupe: true, unique: "latest" });
@@ -222,7 +222,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   shared(UNIQUE_LATEST),
   {
     name: "jobs with one id have the same outcome in one enqueue as in one each",
-    needs: ["unique", "sharing"],
+    needs: ["full", "sharing"],
     async run({ queue }) {
       const kinds = [{}, { unique: "untilStarted" }, { unique: "latest" }] as const;
       const orders = kinds.flatMap((a) => kinds.flatMap((b) => kinds.map((c) => [a, b, c])));
@@ -242,7 +242,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   },
   {
     name: "unique: an ack adds a job with the acked one's id, unless another one waits",
-    needs: ["unique", "followUps", "delay", "sizes"],
+    needs: ["full"],
     async run({ queue, shortMs, passShort }) {
       const next = (body: string, unique: "untilStarted" | "latest") => {
         const successor = job("a", { body, delayMs: shortMs, dedupe: true, unique });
@@ -278,7 +278,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   },
   {
     name: 'unique: "latest" leaves a job that holds its id until it has ended',
-    needs: ["unique"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, job("a", { body: "one", dedupe: true }));
       const newer = job("a", { body: "two", dedupe: true, unique: "latest" });
@@ -288,7 +288,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   },
   {
     name: "unique: runNow runs the delayed job while the one before it is held",
-    needs: ["unique", "delay", "runNow"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, job("a", { body: "one", dedupe: true, unique: "latest" }));
       await takeOne(queue);
@@ -300,7 +300,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   },
   {
     name: 'unique: "latest" also replaces a job that returned to the queue',
-    needs: ["unique", "delay"],
+    needs: ["full"],
     async run({ queue, other }) {
       const version = (body: string) => job("a", { body, dedupe: true, unique: "latest" });
       await put(queue, version("one"));
@@ -317,7 +317,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   },
   {
     name: 'unique: "latest" replaces a retry that has its key\'s turn, and the job behind it',
-    needs: ["unique", "keys", "commit", "delay"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
       const version = (body: string, delayMs = 0) =>
@@ -334,7 +334,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
   },
   {
     name: "unique: a queue with `cancelsAll` cancels a held job and its successor in one call",
-    needs: ["unique", "delay", "cancel", "find"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, job("a", { dedupe: true, unique: "latest" }));
       await takeOne(queue);

@@ -8,7 +8,7 @@ import { stopwatch } from "../stopwatch.ts";
 export const limitCases: readonly ConformanceCase[] = [
   {
     name: "limits: all workers together hold at most `running` jobs",
-    needs: ["limits"],
+    needs: ["full"],
     async run({ open }) {
       const { queue, other } = await open({ rules: { running: 3 } });
       await put(queue, ...idsOf("a", 6));
@@ -24,7 +24,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "limits: the jobs of a lease that expired make room",
-    needs: ["limits", "fenced"],
+    needs: ["full", "fenced"],
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ rules: { running: 1 }, leaseMs: shortMs });
       await put(queue, "a", "b");
@@ -39,7 +39,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "limits: no period has more deliveries than `rate` allows",
-    needs: ["rate"],
+    needs: ["full"],
     async run({ open, shortMs, passMs }) {
       const { queue, other } = await open({ rules: { rate: { jobs: 4, perMs: shortMs } } });
       await put(queue, ...idsOf("a", 20));
@@ -57,7 +57,7 @@ export const limitCases: readonly ConformanceCase[] = [
   shared(RATE),
   {
     name: "limits: a claim that is sent again does not count twice",
-    needs: ["rate"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open({ rules: { rate: { jobs: 3, perMs: LONG_MS } } });
       await put(queue, ...idsOf("a", 5));
@@ -68,7 +68,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "limits: after a change to a shorter period, the longer one no longer counts",
-    needs: ["rate"],
+    needs: ["full"],
     async run({ open, fresh, shortMs, passShort }) {
       const name = fresh("rules");
       const { queue } = await open({ name, rules: { rate: { jobs: 2, perMs: LONG_MS } } });
@@ -84,7 +84,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "limits: the rules of the last worker count, and producers change nothing",
-    needs: ["limits", "sizes"],
+    needs: ["full"],
     async run({ open, fresh }) {
       const name = fresh("rules");
       const rules = { running: 1, rate: { jobs: 100, perMs: LONG_MS } };
@@ -103,7 +103,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "pause: can end by itself",
-    needs: ["rate", "pause", "sizes"],
+    needs: ["full"],
     async run({ queue, other, shortMs, passShort }) {
       await put(queue, "a");
       const isLate = stopwatch(shortMs);
@@ -125,7 +125,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "pause: a short one does not end a longer one, and `resume` ends both",
-    needs: ["rate", "pause"],
+    needs: ["full"],
     async run({ queue, other, shortMs, passShort }) {
       await put(queue, "a");
       await queue.pause?.();

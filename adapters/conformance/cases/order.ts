@@ -93,7 +93,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: high before normal before low, each oldest first",
-    needs: ["priority"],
+    needs: ["full"],
     async run({ queue }) {
       await put(
         queue,
@@ -115,7 +115,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: a job of high priority that comes later goes first",
-    needs: ["priority"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "a", "b");
       await put(queue, job("urgent", { priority: "high" }));
@@ -125,7 +125,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: a waiting level gets every eighth delivery, counted over claims of one",
-    needs: ["priority"],
+    needs: ["full"],
     async run({ queue }) {
       await fill(queue, "high", 40);
       await fill(queue, "low", 10);
@@ -139,7 +139,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: a waiting level gets every eighth delivery, counted over claims of any size",
-    needs: ["priority"],
+    needs: ["full"],
     async run({ queue }) {
       await fill(queue, "normal", 200);
       await fill(queue, "low", 40);
@@ -154,7 +154,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: a waiting level gets every eighth delivery, counted over claims that maxBytes ends",
-    needs: ["priority", "maxBytes"],
+    needs: ["full", "maxBytes"],
     async run({ queue }) {
       const body = "x".repeat(10_000);
       await put(queue, ...idsOf("high-", 40).map((id) => job(id, { body, priority: "high" })));
@@ -175,7 +175,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: neither of two lower levels starves",
-    needs: ["priority"],
+    needs: ["full"],
     async run({ queue }) {
       await fill(queue, "high", 160);
       await fill(queue, "normal", 60);
@@ -189,7 +189,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: a lower level alone is served at full",
-    needs: ["priority"],
+    needs: ["full"],
     async run({ queue }) {
       await fill(queue, "low", 50);
       same((await take(queue, 30)).length, 30, "the first claim");
@@ -198,7 +198,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: kept by a release, a retry and a delay",
-    needs: ["priority", "delay"],
+    needs: ["full"],
     async run({ queue, shortMs, passShort }) {
       await put(
         queue,
@@ -228,7 +228,7 @@ export const orderCases: readonly ConformanceCase[] = [
   },
   {
     name: "priority: a suspect comes before new jobs of its level, not before a higher one",
-    needs: ["priority"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ leaseMs: shortMs });
       await put(queue, "a");

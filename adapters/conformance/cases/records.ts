@@ -33,7 +33,7 @@ const ALL: RecordQuery = { kind: "range", after: "!", before: "~" };
 export const recordCases: readonly ConformanceCase[] = [
   {
     name: "records: a write and its jobs take effect only if all versions match",
-    needs: ["writeRecords"],
+    needs: ["full"],
     async run({ queue, other, open }) {
       const value = "a|b\n\"ü😀\\ '%s";
       const first = [record("a", { value }), record("b")];
@@ -56,7 +56,7 @@ export const recordCases: readonly ConformanceCase[] = [
   },
   {
     name: "records: a range comes in pages, in the order of the names' bytes",
-    needs: ["writeRecords"],
+    needs: ["full"],
     async run({ queue }) {
       const many = Array.from({ length: MAX_RECORDS }, (_, n) => record(`b${n}`));
       const large = ["bZ", "b_", "ba", "bb"].map((name) => record(name, { value: "x".repeat(200_000) }));
@@ -74,7 +74,7 @@ export const recordCases: readonly ConformanceCase[] = [
   },
   {
     name: "records: claims report the main version and the first due time, also with a backlog",
-    needs: ["writeRecords", "pause"],
+    needs: ["full"],
     async run({ queue, other, shortMs, passShort }) {
       await put(queue, "1", "2", "3", "4");
       same(await summary(queue), undefined, "without records");
@@ -98,7 +98,7 @@ export const recordCases: readonly ConformanceCase[] = [
   },
   {
     name: "records: a write wakes the queue's watches",
-    needs: ["writeRecords", "wake"],
+    needs: ["full", "wake"],
     async run({ queue, other, until }) {
       let wakes = 0;
       const watch = await queue.watch!(

@@ -20,7 +20,7 @@ async function isAdded(queue: BrokerQueue, one: NewJob): Promise<boolean> {
 export const replacesDoneCases: readonly ConformanceCase[] = [
   {
     name: "replacesDone: the new job takes the place of the finished one",
-    needs: ["replacesDone", "commit", "find", "peek", "cancel"],
+    needs: ["full"],
     async run({ open }) {
       for (const first of [FIRST, NEXT, { ...FIRST, dedupe: false }]) {
         const { queue, other } = await open();
@@ -46,7 +46,7 @@ export const replacesDoneCases: readonly ConformanceCase[] = [
   },
   {
     name: "replacesDone: the id stays taken while its job lives, also after a redrive",
-    needs: ["replacesDone", "commit", "runNow", "redrive"],
+    needs: ["full"],
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ dedupeWindowMs: shortMs });
       const keepsOut = async (state: string): Promise<void> =>
@@ -74,7 +74,7 @@ export const replacesDoneCases: readonly ConformanceCase[] = [
   },
   {
     name: "replacesDone: callers at the same time add one job, and a repeated request none",
-    needs: ["replacesDone", "commit"],
+    needs: ["full"],
     async run({ queue, other }) {
       for (const verdict of [KEEP, ACK, KEEP, KEEP]) {
         const added = await Promise.all([queue, other, queue, other].map((one) => isAdded(one, NEXT)));
@@ -90,7 +90,7 @@ export const replacesDoneCases: readonly ConformanceCase[] = [
   },
   {
     name: "replacesDone: a signal and a cancel also reach a later job without dedupe",
-    needs: ["replacesDone", "commit", "cancel"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, FIRST);
       await settle(queue, await take(queue), KEEP);

@@ -17,19 +17,13 @@ function chosen(id: string, more: Partial<NewJob> = {}): NewJob {
 }
 
 /** Returns a queue in which these jobs are done and kept, and their ids are free. */
-async function withKept(
-  { open, broker, passShort }: CaseContext,
-  ...kept: readonly string[]
-): Promise<BrokerQueue> {
-  // Other engines take an id for some time from its enqueue.
-  const isFreeAtOnce = broker.capabilities.has("lastingIds");
-  const { queue } = await open({ dedupeWindowMs: isFreeAtOnce ? 0 : 100 });
+async function withKept({ open }: CaseContext, ...kept: readonly string[]): Promise<BrokerQueue> {
+  const { queue } = await open({ dedupeWindowMs: 0 });
   for (const id of kept) {
     await put(queue, chosen(id));
     await settle(queue, await take(queue), KEEP);
     same(await stateOf(queue, id), "done", "the older job");
   }
-  if (!isFreeAtOnce) await passShort();
   return queue;
 }
 
@@ -43,7 +37,7 @@ async function isUnknown(queue: BrokerQueue, id: string): Promise<void> {
 export const reusedIdCases: readonly ConformanceCase[] = [
   {
     name: "reused id: it is unknown after the newer job was cancelled",
-    needs: ["keepDone", "find", "dedupe", "delay", "cancel"],
+    needs: ["full"],
     async run(context) {
       const queue = await withKept(context, "was-held", "was-delayed", "was-ready");
       await put(queue, chosen("was-held"));
@@ -57,7 +51,7 @@ export const reusedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "reused id: it is unknown after the newer job was cleared, or not kept",
-    needs: ["keepDone", "find", "dedupe", "clear", "peek"],
+    needs: ["full"],
     async run(context) {
       const queue = await withKept(context, "acked", "dead", "cleared", "other");
       await put(queue, chosen("acked"));
@@ -73,7 +67,7 @@ export const reusedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "reused id: a duplicate, or a repeat of the job's own enqueue, leaves the kept job",
-    needs: ["keepDone", "find", "dedupe"],
+    needs: ["full"],
     async run({ queue }) {
       await queue.enqueue("first", [chosen("a")]);
       await settle(queue, await take(queue), KEEP);
@@ -84,7 +78,7 @@ export const reusedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "reused id: the newer job may be a follow-up",
-    needs: ["keepDone", "find", "dedupe", "followUps"],
+    needs: ["full"],
     async run(context) {
       const queue = await withKept(context, "a");
       await put(queue, "first");
@@ -96,7 +90,7 @@ export const reusedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "reused id: the newer job may come from another queue",
-    needs: ["keepDone", "find", "dedupe", "moveOut"],
+    needs: ["full", "moveOut"],
     async run(context) {
       const queue = await withKept(context, "a");
       await put(context.queue, chosen("a"));
@@ -107,7 +101,7 @@ export const reusedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "reused id: the newer job may still wait for its group",
-    needs: ["keepDone", "find", "dedupe", "cancel", "groups"],
+    needs: ["full"],
     async run(context) {
       const queue = await withKept(context, "after-g", "after-h");
       const shape = { target: queue.name, pending: { dedupe: true } };
@@ -121,7 +115,7 @@ export const reusedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "reused id: an older job that had signals no longer counts as ended",
-    needs: ["signals", "find", "dedupe"],
+    needs: ["full"],
     async run(context) {
       const queue = await withKept(context);
       await put(queue, chosen("a"));
@@ -137,7 +131,7 @@ export const reusedIdCases: readonly ConformanceCase[] = [
   },
   {
     name: "reused id: a unique job is not kept if the next one waits already",
-    needs: ["keepDone", "find", "unique", "cancel"],
+    needs: ["full"],
     async run({ queue }) {
       for (const [id, verdict] of Object.entries({ kept: KEEP, acked: ACK })) {
         await put(queue, chosen(id, { unique: "untilStarted" }));

@@ -13,7 +13,7 @@ import { ACK, DEAD, ids, job, put, RELEASE, RETRY, settle, take, takeDue } from 
 export const signalCases: readonly ConformanceCase[] = [
   {
     name: "signals: stay with a job in every state, in their order, and the first of a name counts",
-    needs: ["signals"],
+    needs: ["full"],
     async run({ queue, other }) {
       const value = "=\"ü|\\n😀,'";
       const send = async (name: string) => same(await other.signal!("a", name, value), "delivered", name);
@@ -42,7 +42,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: only an awaited one makes the job ready, and wakes the watcher",
-    needs: ["signals", "wake"],
+    needs: ["full", "wake"],
     async run({ queue, other, until }) {
       await put(queue, "a", "b");
       await settle(queue, await take(queue), { ...waitFor(["x", "y"]), saved: "text" });
@@ -63,7 +63,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: only an awaited one ends a waiting claim",
-    needs: ["signals", "waits"],
+    needs: ["full", "waits"],
     async run({ queue, other }) {
       await put(queue, "a");
       await settle(queue, await take(queue), { ...waitFor(["x", "y"]), saved: "text" });
@@ -77,7 +77,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: one that comes just before the wait ends it, unless the delivery had it",
-    needs: ["signals"],
+    needs: ["full"],
     async run({ queue, other }) {
       await put(queue, "a");
       const first = await take(queue);
@@ -93,7 +93,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: one that comes just before the wait wakes the watcher",
-    needs: ["signals", "wake"],
+    needs: ["full", "wake"],
     async run({ queue, other, until }) {
       await put(queue, "a");
       const held = await take(queue);
@@ -111,7 +111,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: a wait ends with its delay, and does not shorten a later one",
-    needs: ["signals"],
+    needs: ["full"],
     async run({ queue, shortMs, passShort }) {
       await put(queue, "a");
       await settle(queue, await take(queue), { ...waitFor(["x"]), delayMs: shortMs });
@@ -123,7 +123,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: end with their job, and a repeat after the ack is known",
-    needs: ["signals"],
+    needs: ["full"],
     async run({ queue }) {
       same(await queue.signal!("a", "early", "1"), "unknown", "before the enqueue");
       await put(queue, "a", "kept", "cancelled", "cleared");
@@ -146,7 +146,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: a job refuses one that it has no room for",
-    needs: ["signals"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "a");
       const large = "x".repeat(MOST_SIGNALS_LENGTH * 0.6);
@@ -158,7 +158,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: a waiting job keeps its place in an ordered key",
-    needs: ["signals", "keys"],
+    needs: ["full"],
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { running: 1, ordered: true } } });
       await put(queue, job("a", { key: "k" }), job("b", { key: "k" }));
@@ -179,7 +179,7 @@ export const signalCases: readonly ConformanceCase[] = [
   },
   {
     name: "signals: a wait enqueues jobs as an ack does, with their ids and groups",
-    needs: ["signals", "groups"],
+    needs: ["full"],
     async run({ queue }) {
       await put(queue, "a");
       const own = job("own", { dedupe: true, delayMs: LONG_MS });

@@ -1,5 +1,5 @@
 /**
- * Cases for the capability `unseenSignals`. See `Commit.seen`.
+ * Cases for signals that a worker has not seen. See `Commit.seen`.
  *
  * @module
  */
@@ -14,7 +14,7 @@ const KEEP: Verdict = { kind: "ack", keep: { forMs: LONG_MS, most: 100 } };
 export const unseenSignalCases: readonly ConformanceCase[] = [
   {
     name: "unseen signals: with unlessDead, a dead letter takes no new signal",
-    needs: ["unseenSignals", "find"],
+    needs: ["full"],
     async run({ queue, other }) {
       const signal = (name: string, unlessDead: boolean) => other.signal?.("a", name, "1", 0, unlessDead);
       await put(queue, job("a", { saved: "1" }));
@@ -26,7 +26,7 @@ export const unseenSignalCases: readonly ConformanceCase[] = [
   },
   {
     name: "unseen signals: a save takes effect, and reports them",
-    needs: ["unseenSignals", "find"],
+    needs: ["full"],
     async run({ broker, queue, other }) {
       await put(queue, "a");
       const delivery = await takeOne(queue);
@@ -42,7 +42,7 @@ export const unseenSignalCases: readonly ConformanceCase[] = [
   },
   {
     name: "unseen signals: an ack or a dead letter has no effect, however often it comes",
-    needs: ["unseenSignals", "find"],
+    needs: ["full"],
     async run({ broker, open }) {
       for (const ending of [ACK, KEEP, DEAD]) {
         const { queue, other } = await open();
@@ -54,7 +54,7 @@ export const unseenSignalCases: readonly ConformanceCase[] = [
         const verdict: Verdict = {
           ...bare,
           saved: "2",
-          isAppended: broker.capabilities.has("verdictAppend"),
+          isAppended: broker.capabilities.has("append"),
           writes: [{ name: "r", version: "2", value: "new" }],
           enqueue: [{ queue: queue.name, job: job("next"), dedupeWindowMs: 0 }],
         };
@@ -78,7 +78,7 @@ export const unseenSignalCases: readonly ConformanceCase[] = [
   },
   {
     name: "unseen signals: an answer counts, and a retry or a release is never refused",
-    needs: ["unseenSignals", "find"],
+    needs: ["full"],
     async run({ queue, open }) {
       await put(queue, job("a", { saved: "1" }));
       const held = await take(queue);
@@ -95,7 +95,7 @@ export const unseenSignalCases: readonly ConformanceCase[] = [
   },
   {
     name: "unseen signals: the rest of an exchange takes effect",
-    needs: ["unseenSignals", "find", "exchange"],
+    needs: ["full", "exchange"],
     async run({ queue, other }) {
       await put(queue, "a", "b", "c", "d");
       const held = await take(queue, 3);
@@ -118,7 +118,7 @@ export const unseenSignalCases: readonly ConformanceCase[] = [
   },
   {
     name: "unseen signals: of a signal and an ack at the same time, exactly one succeeds",
-    needs: ["unseenSignals", "find"],
+    needs: ["full"],
     async run({ queue, other }) {
       for (const [at, id] of idsOf("a", 10).entries()) {
         await put(queue, job(id, { saved: "1" }));

@@ -1,5 +1,5 @@
 /**
- * Cases for the capability `urgentSignals`. See `URGENT` in `src/port/signals.ts`.
+ * Cases for urgent signals. See `URGENT` in `src/port/signals.ts`.
  *
  * @module
  */
@@ -59,17 +59,17 @@ async function staysUrgent(context: CaseContext, rules: OpenOptions["rules"]): P
 export const urgentSignalCases: readonly ConformanceCase[] = [
   {
     name: "urgent signals: a job passes the queue's rate until it forgets the signal",
-    needs: ["urgentSignals", "rate"],
+    needs: ["full"],
     run: (context) => staysUrgent(context, { rate }),
   },
   {
     name: "urgent signals: a job passes its key's rate and line",
-    needs: ["urgentSignals", "keys"],
+    needs: ["full"],
     run: (context) => staysUrgent(context, { perKey: { rate } }),
   },
   {
     name: "urgent signals: a job in a long queue still counts once, and waits for a pause",
-    needs: ["urgentSignals", "rate", "pause", "sizes", "peek", "clear"],
+    needs: ["full"],
     async run(context) {
       const queue = await usedUp(context, { rate });
       await urge(queue, "b");
@@ -89,7 +89,7 @@ export const urgentSignalCases: readonly ConformanceCase[] = [
   },
   {
     name: "urgent signals: strict order holds",
-    needs: ["urgentSignals", "keys", "rate"],
+    needs: ["full"],
     async run(context) {
       for (const rules of [{ perKey: { rate, ordered: true } }, { rate, perKey: { ordered: true } }]) {
         const queue = await usedUp(context, rules);
@@ -102,7 +102,7 @@ export const urgentSignalCases: readonly ConformanceCase[] = [
   },
   {
     name: "urgent signals: no more jobs run than the queue or the key allows",
-    needs: ["urgentSignals", "keys", "limits"],
+    needs: ["full"],
     async run(context) {
       const loose = { jobs: 1_000, perMs: 1 };
       for (const rules of [{ running: 1, perKey: {} }, { perKey: { running: 1 } }]) {

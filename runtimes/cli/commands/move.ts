@@ -5,13 +5,13 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { type Broker, type BrokerQueue, supports } from "../../../src/broker.ts";
+import { type Broker, supports } from "../../../src/broker.ts";
 import { type QueueDefinition, queue as queueNamed } from "../../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../../src/errors.ts";
-import type { MovingQueue } from "../../../src/job/groups/moving.ts";
-import { moveQueues, type ReportingHost } from "../../../src/move/all_queues.ts";
+import type { MovableQueue, MovingQueue } from "../../../src/job/groups/moving.ts";
+import { movable, moveQueues, type ReportingHost } from "../../../src/move/all_queues.ts";
 import type { MoveResult } from "../../../src/move/queue.ts";
-import { assertRunsCanMove } from "../../../src/move/runs.ts";
 import { SameBrokerError } from "../../../src/move/same_broker.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
@@ -92,7 +92,7 @@ TO_EDDY_TOKEN.`,
       for (const given of named.length > 0 ? named : await allQueues(from, definition, io)) {
         const queue = from instanceof WorkerBroker ? from.define(given.name) : given;
         try {
-          sources.push({ definition: queue, queue: await openToMove(from, queue, definition, false) });
+          sources.push({ definition: queue, queue: await openToMove("from", from, queue, definition) });
         } catch (error) {
           // A queue of the worker may be unused so far.
           if (!(error instanceof QueueAbsentError) || named.length > 0) {
@@ -103,10 +103,9 @@ TO_EDDY_TOKEN.`,
       return await atSide("to", withoutWorker(context), flags.to, async (to, toSpec) => {
         if (toSpec !== undefined && isDeepStrictEqual(fromSpec, toSpec)) throw new UsageError(SAME_BROKER);
         await assertSamePartition(from, to);
-        for (const { queue } of sources) await assertRunsCanMove(from, to, queue, definition);
         const pairs: MovingQueue[] = [];
         for (const source of sources) {
-          const target = await openToMove(to, source.definition, definition, true);
+          const target = await openToMove("to", to, source.definition, definition);
           pairs.push({
             source: source.queue,
             target: to instanceof WorkerBroker ? intoObject(target) : target,
@@ -114,7 +113,6 @@ TO_EDDY_TOKEN.`,
         }
         const isToWorker = to instanceof WorkerBroker;
         const isDone = await moveQueues(hostOf(context, flags.json, isFromWorker || isToWorker), {
-          from,
           to,
           pairs,
           openAll: named.length > 0 ? () => visibleQueues(from, sources) : undefined,
@@ -134,18 +132,26 @@ TO_EDDY_TOKEN.`,
 
 interface Source {
   readonly definition: QueueDefinition;
-  readonly queue: BrokerQueue;
+  readonly queue: MovableQueue;
 }
 
-/** A store with `atomic` lists jobs in one request, with all their saved work. That may be many megabytes. */
-const openToMove: typeof openQueue = (broker, definition, worker, create) =>
-  openQueue(broker, definition, worker, create, supports(broker, "atomic") ? PEEK_TIMEOUT_MS : 0);
+/** Opens a queue. Only the new broker creates one that is missing. */
+async function openToMove(
+  side: "from" | "to",
+  broker: Broker,
+  definition: QueueDefinition,
+  worker: WorkerDefinition | undefined,
+): Promise<MovableQueue> {
+  // A store with `atomic` lists jobs in one request, with all their saved work. That may be many megabytes.
+  const timeoutMs = supports(broker, "atomic") ? PEEK_TIMEOUT_MS : 0;
+  return movable(broker, await openQueue(broker, definition, worker, side === "to", timeoutMs), side);
+}
 
 /** Opens all queues of a broker. Returns only the named ones if the credentials reach no further. */
-async function visibleQueues(broker: Broker, named: readonly Source[]): Promise<BrokerQueue[]> {
+async function visibleQueues(broker: Broker, named: readonly Source[]): Promise<MovableQueue[]> {
   try {
     const names = await listQueues(broker);
-    return await Promise.all(names.map((name) => openToMove(broker, queueNamed(name), undefined, false)));
+    return await Promise.all(names.map((name) => openToMove("from", broker, queueNamed(name), undefined)));
   } catch (error) {
     if (!(error instanceof NotSupportedError || error instanceof BrokerRefusedError)) throw error;
     return named.map(({ queue }) => queue);

@@ -10,11 +10,12 @@ import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { type BrokerQueue, MEMBER_HEADER, type NewGroup, type NewJob } from "../../../src/broker.ts";
 import { byteLength } from "../../../src/define/body.ts";
 import { readMembership, withHeader, writeMembership } from "../../../src/job/groups/headers.ts";
+import type { MovableQueue } from "../../../src/job/groups/moving.ts";
 import { fromSavedFollowUp } from "../../../src/job/saved.ts";
 import { CommandError } from "../input/flags.ts";
 
 /** Returns the queue of an object as the target of a move. */
-export function intoObject(target: BrokerQueue): BrokerQueue {
+export function intoObject(target: MovableQueue): MovableQueue {
   return wrapQueue(target, (queue) => ({
     moveIn: ({ id, jobs }) => queue.moveIn({ id, jobs: jobs.map(asFirstMember) }),
     changeGroup: (change) =>

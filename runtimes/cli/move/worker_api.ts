@@ -46,7 +46,7 @@ export class WorkerApi {
 
   /** @throws {CommandError} unless the Worker keeps its jobs in Durable Objects. */
   async offer(): Promise<MoveOffer> {
-    const offer = await this.#send<MoveOffer>({ expects: "capabilities", body: {} });
+    const offer = await this.#send<MoveOffer>({ expects: "queues", body: {} });
     if (offer.broker === OBJECT_BROKER) return offer;
     throw new CommandError(
       `${this.origin} keeps its jobs in ${offer.broker}, not in Durable Objects. Set ${this.#flag} to that broker`,

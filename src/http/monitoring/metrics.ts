@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Broker, type QueueSizes, supports } from "../../broker.ts";
+import { type Broker, isFullBroker, type QueueSizes } from "../../broker.ts";
 import { BrokerError } from "../../errors.ts";
 import type { Platform } from "../../platform.ts";
 import { TROUBLES } from "../../producer/problems.ts";
@@ -66,7 +66,7 @@ export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise
   }
   return [
     ...(ownMetrics?.() ?? []),
-    ...queueMetrics([...sizes], supports(broker, "keys"), platform.wallNow()),
+    ...queueMetrics([...sizes], isFullBroker(broker), platform.wallNow()),
     ...ofAllWorkers,
     ...metric(
       "eddy_queue_unreadable",

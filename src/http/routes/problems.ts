@@ -4,7 +4,7 @@
  * @module
  */
 import { Hono } from "hono/tiny";
-import { supports } from "../../broker.ts";
+import { isFullBroker } from "../../broker.ts";
 import { type Problems, problemsOf, whyNoWrites } from "../../producer/problems.ts";
 import { readQueue } from "../../worker/history/activity.ts";
 import type { QueueRouteOptions } from "../monitoring/queue_reports.ts";
@@ -31,7 +31,7 @@ export function problemRoute({ registry, platform, worker }: QueueRouteOptions):
     const isSuspicious =
       (lateMs >= SUSPICIOUS_MS && !sizes?.paused) ||
       worker?.stats().some(({ brokerErrors }) => brokerErrors > 0);
-    const storeError = isSuspicious && supports(broker, "commit") ? await whyNoWrites(queue) : undefined;
+    const storeError = isSuspicious && isFullBroker(broker) ? await whyNoWrites(queue) : undefined;
     return c.json({
       queue: queue.name,
       ...(await problemsOf(target, sizes)),

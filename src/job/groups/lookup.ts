@@ -7,12 +7,12 @@
 import * as v from "valibot";
 import {
   type BrokerQueue,
+  type FullQueue,
   type GroupCounts,
-  type GroupMethods,
   type GroupPolicy,
   type GroupRef,
+  isFullQueue,
   JOB_ID,
-  offers,
   type StoredGroup,
 } from "../../broker.ts";
 import { NotSupportedError } from "../../errors.ts";
@@ -78,11 +78,9 @@ export async function cancelGroup(queue: BrokerQueue, id: string): Promise<boole
   return await queue.changeGroup({ kind: "cancel", id });
 }
 
-/** @throws {NotSupportedError} unless the queue has the methods for groups. */
-export function assertStoresGroups(
-  queue: BrokerQueue,
-): asserts queue is BrokerQueue & Required<GroupMethods> {
-  if (offers(queue, "groups") && offers(queue, "changeGroup")) return;
+/** @throws {NotSupportedError} if the broker is basic. */
+function assertStoresGroups(queue: BrokerQueue): asserts queue is FullQueue {
+  if (isFullQueue(queue)) return;
   throw new NotSupportedError(`The broker of queue ${queue.name} does not store groups. Use another broker`);
 }
 

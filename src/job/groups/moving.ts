@@ -7,15 +7,18 @@
  *
  * @module
  */
-import { type BrokerQueue, MEMBER_HEADER, type MovedJob } from "../../broker.ts";
+import { type FullQueue, MEMBER_HEADER, type MovedJob } from "../../broker.ts";
 import { NotSupportedError } from "../../errors.ts";
 import { NO_MEMBERS, readMembership } from "./headers.ts";
-import { allGroups, assertStoresGroups } from "./lookup.ts";
+import { allGroups } from "./lookup.ts";
+
+/** A queue that jobs can leave and enter. */
+export type MovableQueue = FullQueue & Required<Pick<FullQueue, "moveOut" | "moveIn">>;
 
 /** A queue at the old broker and at the new one. */
 export interface MovingQueue {
-  readonly source: BrokerQueue;
-  readonly target: BrokerQueue;
+  readonly source: MovableQueue;
+  readonly target: MovableQueue;
 }
 
 export class GroupMove {
@@ -24,7 +27,7 @@ export class GroupMove {
   readonly #known = new Set<string>();
 
   constructor(queues: readonly MovingQueue[]) {
-    this.#queues = queues.filter(({ source }) => source.groups !== undefined);
+    this.#queues = queues;
   }
 
   /**
@@ -32,10 +35,10 @@ export class GroupMove {
    *
    * @param openAll returns all queues of the old broker. Only called if a group moves.
    */
-  async assertWhole(openAll: () => Promise<readonly BrokerQueue[]>): Promise<void> {
+  async assertWhole(openAll: () => Promise<readonly FullQueue[]>): Promise<void> {
     const sources = this.#queues.map(({ source }) => source);
-    const pages = await Promise.all(sources.map((source) => source.groups?.({ after: "", limit: 1 })));
-    if (!pages.some((page) => page?.length)) return;
+    const pages = await Promise.all(sources.map((source) => source.groups({ after: "", limit: 1 })));
+    if (!pages.some((page) => page.length > 0)) return;
     const moving = new Set(sources.map(({ name }) => name));
     for (const queue of await openAll()) {
       for (const { id, outer, whenDone } of await allGroups(queue)) {
@@ -58,7 +61,6 @@ export class GroupMove {
         const { id } = group;
         this.#known.add(id);
         if (group.moving === "out") continue;
-        assertStoresGroups(target);
         const [other] = await target.groups({ id });
         if (group.moving === "in" || (other !== undefined && other.moving !== "in")) {
           throw new NotSupportedError(
@@ -66,7 +68,7 @@ export class GroupMove {
           );
         }
         await target.changeGroup({ kind: "open", id, group: { ...group, counts: NO_MEMBERS, moving: "in" } });
-        await source.changeGroup?.({ kind: "leave", id });
+        await source.changeGroup({ kind: "leave", id });
       }
     }
   }
@@ -84,7 +86,7 @@ export class GroupMove {
     let isEmpty = true;
     // A job may end meanwhile, and add others to a queue that was counted already.
     for (const { source } of this.#known.size > 0 ? [...this.#queues, ...this.#queues] : []) {
-      const { ready = 0, delayed = 0, held = 0, dead = 0 } = (await source.sizes?.()) ?? {};
+      const { ready, delayed, held, dead } = await source.sizes();
       isEmpty &&= ready + delayed + held + dead === 0;
     }
     let waiting = 0;
@@ -97,11 +99,10 @@ export class GroupMove {
 }
 
 async function handOver({ source, target }: MovingQueue, known: ReadonlySet<string>): Promise<void> {
-  if (target.changeGroup === undefined) return;
   for (const { id, counts, moving } of await allGroups(source)) {
     if (moving !== "out") continue;
     await target.changeGroup({ kind: "arrive", id, counts });
-    await source.changeGroup?.({ kind: "forget", id });
+    await source.changeGroup({ kind: "forget", id });
   }
   // These ended at the old broker during this run. Others may belong to a move from a third broker.
   for (const { id, moving } of await allGroups(target))

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Delivery, offers, PARENT_HEADER } from "../../broker.ts";
+import { type Delivery, isFullQueue, PARENT_HEADER } from "../../broker.ts";
 import { CHILD_HEADER, TAGS_HEADER } from "../../define/checked.ts";
 import type { ControlTarget } from "../control_target.ts";
 import { changePauses } from "./changes.ts";
@@ -20,7 +20,7 @@ export const CHILDREN_HOLD_MS = 86_400_000;
  * all callers. Does nothing without records.
  */
 export async function setHold({ queue, platform }: ControlTarget, hold: Hold): Promise<void> {
-  if (!offers(queue, "records")) return;
+  if (!isFullQueue(queue)) return;
   await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
     const isReplaced = ({ of, by }: Hold): boolean => of === hold.of && by === (hold.by ?? by);
     const { holds } = pauses;

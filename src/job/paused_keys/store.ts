@@ -7,9 +7,9 @@
  */
 import {
   type Delivery,
+  type FullQueue,
   MAIN_RECORD,
   type QueueRecord,
-  type RecordQueue,
   type RecordWrite,
 } from "../../broker.ts";
 import type { Platform } from "../../platform.ts";
@@ -52,7 +52,7 @@ export interface Pauses {
 }
 
 export interface PauseStore {
-  readonly queue: RecordQueue;
+  readonly queue: FullQueue;
   readonly platform: Pick<Platform, "wallNow" | "randomId">;
   readonly send: Send;
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Broker, offers, supports } from "../../broker.ts";
+import { type Broker, isFullQueue } from "../../broker.ts";
 import { notSupported } from "../../errors.ts";
 import type { LogSink } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
@@ -50,7 +50,7 @@ export async function streamResponse(options: StreamOptions, request: Request): 
   // This status tells an EventSource not to connect again.
   if (lastEventId === LAST_ID) return noContent();
   const queue = queueOf(broker, grant);
-  if (!offers(queue, "find") || !supports(broker, "keepDone"))
+  if (!isFullQueue(queue))
     return refusal(501, { error: notSupported(broker, "streams").message, code: "not-supported" });
   // By default nginx collects a response before it passes it on.
   const headers = { ...HEADERS, "Content-Type": "text/event-stream", "X-Accel-Buffering": "no" };

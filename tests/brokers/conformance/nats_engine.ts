@@ -12,6 +12,8 @@ export const NATS_LACKS: Harness["lacks"] = {
   memo: "a memo travels with exchanges",
   fenced: "JetStream knows deliveries, not leases, and takes any ack of them",
   atomic: "JetStream takes messages in one by one",
+  sharing: "only an atomic enqueue can be shared",
+  publish: "it would cost as much as a save",
   append: "JetStream cannot change a message",
   history: "a history travels with exchanges",
   simulatedTime: "a real server's clock cannot be moved",

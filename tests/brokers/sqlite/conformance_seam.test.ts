@@ -87,7 +87,8 @@ function over(storage: ObjectStorage): SqlSource {
 
 const harness: Harness = {
   name: "sqlite",
-  lacks: { waits: "its claims answer at once" },
+  isFull: true,
+  lacks: { waits: "its claims answer at once", publish: "it would cost as much as a save" },
   shortMs: 1000,
   async start() {
     const storage = new ObjectStorage();
