@@ -47,10 +47,6 @@ test.each([
     (isFirst) =>
       work.workflow(() => Bun.sleep(5).then(() => isFirst() && fail()), { ...PACED, allowReads: true }),
   ],
-  [
-    "a throw of job.step with its own attempts",
-    (isFirst) => work.handle((job) => job.step("call", () => isFirst() && fail(), { maxAttempts: 3 }), PACED),
-  ],
 ])(
   "the retry after %s waits for the key's interval",
   async (_, handlerOf) => {

@@ -177,8 +177,6 @@ describe("JSON is refused at once", () => {
     "job.progress": (job) => job.progress(shared),
     "job.write": (job) => job.write(shared),
     "job.enqueue": (job) => job.enqueue(queue("plain"), shared),
-    "job.step": (job) =>
-      job.step("step", () => new Map([[1, Object.assign(new Promise(() => {}), { shared })]])),
   };
   test.each(Object.keys(USES))("for %s", async (name) => {
     const plain = queue("plain").handle((job) => USES[name]?.(job), { maxAttempts: 1 });

@@ -76,11 +76,11 @@ test.each([
   const broker =
     store === "SQLite" ? "sqlite:jobs.sqlite" : stack.adopt(await startPostgres(), (one) => one.stop()).url;
   const main = join(import.meta.dir, `../../../../runtimes/${runtime}/main.ts`);
-  const args = ["worker", join(import.meta.dir, "story.ts"), "--http", "0", "--broker", broker];
+  const args = ["worker", join(import.meta.dir, "story_process.ts"), "--http", "0", "--broker", broker];
   const log = Bun.file(join(cwd, "log"));
   const child = Bun.spawn([runtime === "node" ? NODE : process.execPath, main, ...args], {
     cwd,
-    env: { ...process.env, EDDY_HTTP_TOKEN: TOKEN },
+    env: { ...process.env, EDDY_TOKEN: TOKEN },
     stdout: log,
   });
   stack.use(child);
@@ -109,8 +109,14 @@ test.each(["a Durable Object", "Redis and a cron"])(
       entry: join(import.meta.dir, "story_worker.ts"),
       rules: { requests: 50, connections: 6, frozenClock: true },
       ...(redis
-        ? { bindings: { url: redis.gateway.url, token: redis.gateway.token } }
-        : { objects: { EDDY_QUEUE: "EddyQueue" } }),
+        ? {
+            bindings: {
+              EDDY_TOKEN: TOKEN,
+              EDDY_BROKER: redis.gateway.url,
+              EDDY_BROKER_TOKEN: redis.gateway.token,
+            },
+          }
+        : { bindings: { EDDY_TOKEN: TOKEN }, objects: { EDDY_QUEUE: "EddyQueue" } }),
     });
     stack.defer(() => workerd.stop());
     await expectStory((await workerd.url()).href, redis && (() => workerd.scheduled()));

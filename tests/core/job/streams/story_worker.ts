@@ -1,24 +1,9 @@
 /** The story on the free plan: in a Durable Object, or in Redis with a cron. */
-import { RedisBroker } from "../../../../adapters/redis/mod.ts";
-import {
-  createWorkersHandler,
-  DurableObjectBroker,
-  type ObjectNamespace,
-  queueObject,
-} from "../../../../runtimes/cloudflare/mod.ts";
-import { definition, TOKEN } from "./story.ts";
+import { createJobs } from "../../../../runtimes/app/cloudflare.ts";
+import { stories } from "./story.ts";
 
-interface Env {
-  EDDY_QUEUE?: ObjectNamespace;
-  url: string;
-  token: string;
-}
+const jobs = createJobs({ queues: [stories], plan: "free" });
 
-export class EddyQueue extends queueObject<Env>({ definition }) {}
+export class EddyQueue extends jobs.QueueObject {}
 
-export default createWorkersHandler<Env>({
-  definition,
-  broker: ({ EDDY_QUEUE: namespace, url, token }) =>
-    namespace ? new DurableObjectBroker({ namespace }) : new RedisBroker({ url, token }),
-  token: () => TOKEN,
-});
+export default { fetch: jobs.dashboard(), scheduled: jobs.scheduled };

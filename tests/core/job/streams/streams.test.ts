@@ -2,8 +2,9 @@
 import { describe, expect, test } from "bun:test";
 import { seededRandom } from "../../../../runtimes/simulated.ts";
 import { sendSignal } from "../../../../src/job/waits/signal.ts";
-import { type Job, PermanentError } from "../../../../src/mod.ts";
+import { type Job, PermanentError, queue, type Run } from "../../../../src/mod.ts";
 import { define, drained } from "../../../support/draining.ts";
+import { defineWorker } from "../../../support/parts.ts";
 import { noStrayRejections, World, type WorldOptions } from "../../../support/world.ts";
 import { Reader } from "./reader.ts";
 
@@ -14,7 +15,7 @@ type Say = (text: string) => Promise<void>;
 const FREE_PLAN = { requests: 50, cpuMs: 10, wallMs: 60_000 };
 const LONG = Array.from({ length: 300 }, (_, n) => n).join(" ");
 
-function sayer({ platform }: World, job: Job): Say {
+function sayer({ platform }: World, job: Pick<Job, "write">): Say {
   return async (text) => {
     for (const character of text.split("")) {
       job.write(character);
@@ -33,6 +34,18 @@ async function start(handler: (job: Job, say: Say) => unknown, options: WorldOpt
 
 async function watch(...args: Parameters<typeof start>) {
   return (await Reader.open(await start(...args))).untilClosed();
+}
+
+async function startRun(workflow: (run: Run, say: Say) => unknown, options: WorldOptions = {}) {
+  const world = new World(options);
+  await world.add(1);
+  const runs = queue("work").workflow((run) => workflow(run, sayer(world, run)), { backoff: () => 1_000 });
+  await world.startDefinition(defineWorker({ queues: [runs] }));
+  return world;
+}
+
+async function watchRun(...args: Parameters<typeof startRun>) {
+  return (await Reader.open(await startRun(...args))).untilClosed();
 }
 
 describe("with default options", () => {
@@ -70,17 +83,14 @@ describe("with default options", () => {
   });
 
   test("other jobs are not kept", async () => {
-    const page = await watch((job) => job.step("quiet", () => 1));
+    const page = await watch((job) => job.note("quiet"));
     expect(page.of("failed")).toMatchObject([{ code: "unknown-job" }]);
   });
 
-  test("a failure shows no message, body, step, note or stack", async () => {
+  test("a failure shows no message, body, note or stack", async () => {
     const page = await watch(async (job) => {
       job.note("private note");
-      await job.step("private step", () => {
-        job.write("public");
-        return "private result";
-      });
+      job.write("public");
       throw new PermanentError("No credit\n    at private.ts:1");
     });
     expect(page.of("failed")).toEqual([{ code: "job-failed", message: "The job has failed" }]);
@@ -131,20 +141,29 @@ describe("with default options", () => {
 });
 
 describe("when a job runs again", () => {
-  const failsOnce = async (job: Job, say: Say) => {
-    await say("intro ");
-    await job.step("saved", () => say("saved "));
-    await say(job.attempt === 1 ? "wrong" : "right");
-    if (job.attempt === 1) throw new Error("overloaded");
+  const failsOnce = async (run: Run, say: Say) => {
+    await run.step("saved", () => say("intro saved "));
+    await run.step("answer", async ({ attempt }) => {
+      await say(attempt === 1 ? "wrong" : "right");
+      if (attempt === 1) throw new Error("overloaded");
+    });
   };
 
-  test("only the text behind its last step is discarded", async () => {
-    const page = await watch(failsOnce);
+  test("the text of its failed attempt is discarded", async () => {
+    const page = await watch(async (job, say) => {
+      await say(job.attempt === 1 ? "wrong" : "right");
+      if (job.attempt === 1) throw new Error("overloaded");
+    });
+    expect([page.text, page.of("reset")]).toEqual(["right", [""]]);
+  });
+
+  test("only the text behind a run's last step is discarded", async () => {
+    const page = await watchRun(failsOnce);
     expect([page.text, page.of("reset")]).toEqual(["intro saved right", ["intro saved "]]);
   });
 
   test("a page can resume after any event", async () => {
-    const world = await start(failsOnce);
+    const world = await startRun(failsOnce);
     const { events } = await (await Reader.open(world)).untilClosed();
     let shown = "";
     for (const { type, data, id } of [{ type: "", data: "", id: "nonsense" }, ...events]) {
@@ -157,29 +176,29 @@ describe("when a job runs again", () => {
     }
   });
 
-  test("text that differs is replaced in its place", async () => {
+  test("after a free retry, text that differs is replaced in its place", async () => {
+    let calls = 0;
     const page = await watch(async (job, say) => {
-      await say(`attempt ${job.attempt}, `);
-      await job.step("saved", () => say("saved"));
-      if (job.attempt === 1) throw new Error("overloaded");
+      await say(`call ${++calls}, same`);
+      if (calls === 1) job.retry({ free: true });
     });
-    expect(page.text).toBe("attempt 2, saved");
+    expect([page.text, page.of("reset").length]).toEqual(["call 2, same", 1]);
   });
 
   test("a fallback replaces the text of a failed step", async () => {
-    const page = await watch(async (job, say) => {
-      await job
-        .step("first", () => say("half").then(() => Promise.reject(new Error("cut off"))))
-        .catch(() => job.step("second", () => say("whole")));
+    const page = await watchRun(async (run, say) => {
+      await run
+        .step("first", () => say("half").then(() => Promise.reject(new Error("cut off"))), { maxAttempts: 1 })
+        .catch(() => run.step("second", () => say("whole")));
     });
     expect([page.text, page.of("reset")]).toEqual(["whole", [""]]);
   });
 
   test("the text of parallel steps stays as it was mixed", async () => {
-    const page = await watch(async (job, say) => {
-      await Promise.all([job.step("a", () => say("aaa")), job.step("b", () => say("bbb"))]);
-      if (job.attempt === 1) throw new Error("overloaded");
-      job.write(".");
+    const page = await watchRun(async (run, say) => {
+      await Promise.all([run.step("a", () => say("aaa")), run.step("b", () => say("bbb"))]);
+      await run.sleep("replay", "5s");
+      run.write(".");
     });
     expect([page.text, page.of("reset")]).toEqual(["ababab.", []]);
   });
@@ -187,7 +206,7 @@ describe("when a job runs again", () => {
   test("a worker that goes silent is taken over without repeated text", async () => {
     const world = await start(async (job, say) => {
       await say("intro ");
-      await job.step("answer", () => say(job.attempt === 1 ? LONG : "second"));
+      await say(job.attempt === 1 ? LONG : "second");
     });
     const page = await (await Reader.open(world)).pass(2_000);
     world.broker.fault = () => "lost";
@@ -208,20 +227,23 @@ describe("when a job runs again", () => {
     for (let seed = 150; seed <= 200; seed++) {
       const random = seededRandom(seed);
       let failures = 0;
-      // Returns all that it and its steps wrote, which differs between runs.
-      const run = async (job: Job, say: Say, depth: number): Promise<string> => {
+      // Returns all that it wrote, which differs between attempts.
+      const run = async (job: Job, say: Say): Promise<string> => {
         let all = "";
-        for (let n = 0; n < 3; n++) {
+        for (let n = 0; n < 9; n++) {
           const text = ["", "a", "ab", "abc", "b", "ba"][Math.floor(random() * 6)]!;
           await say(text);
           all += text;
-          if (random() < 0.15 && failures++ < 5) throw new Error("overloaded");
-          if (n < depth) all += await job.step(`step ${n}`, () => run(job, say, depth - 1));
+          if (random() < 0.15 && failures++ < 5) {
+            if (random() < 0.5) throw new Error("overloaded");
+            job.retry({ free: true });
+            break;
+          }
         }
         return all;
       };
       const faults = ["lost", "replyLost", "repeated"] as const;
-      const world = await start((job, say) => run(job, say, 2), { lacks: seed % 5 === 0 ? ["append"] : [] });
+      const world = await start(run, { lacks: seed % 5 === 0 ? ["append"] : [] });
       world.broker.fault = () => faults[Math.floor(random() * 12)];
       const page = await (await Reader.open(world)).untilClosed();
       expect([seed, ...page.of("done")]).toEqual([seed, page.text]);
@@ -229,14 +251,14 @@ describe("when a job runs again", () => {
   });
 });
 
-describe("a job that waits", () => {
+describe("a run that waits", () => {
   test("repeats neither text nor progress when it wakes", async () => {
-    const page = await watch(async (job, say) => {
+    const page = await watchRun(async (run, say) => {
       for (const n of [1, 2, 3]) {
-        job.progress(n);
-        await say(`${n}`.repeat(40));
-        await job.step("line", () => job.write("\n"));
-        await job.sleep("pause", "20s");
+        run.progress(n);
+        await run.step("line", () => say(`${n}`.repeat(40)));
+        run.write("\n");
+        await run.sleep("pause", "20s");
       }
     });
     expect(page.text).toBe([1, 2, 3].map((n) => `${`${n}`.repeat(40)}\n`).join(""));
@@ -245,19 +267,19 @@ describe("a job that waits", () => {
 
   test("shows only the last attempt of a step with its own retries", async () => {
     let tries = 0;
-    const page = await watch(async (job, say) => {
-      job.write("intro ");
+    const page = await watchRun(async (run, say) => {
+      run.write("intro ");
       const answer = async () => {
         await say(`try ${++tries}`);
         if (tries < 3) throw new Error("overloaded");
       };
-      await job.step("answer", answer, { maxAttempts: 3, backoff: () => 10_000 });
+      await run.step("answer", answer, { maxAttempts: 3, backoff: () => 10_000 });
     });
     expect([page.text, page.of("reset")]).toEqual(["intro try 3", ["intro ", "intro "]]);
   });
 
   test.each([{}, FREE_PLAN])("is polled rarely while it sleeps, and on time, with %j", async (limits) => {
-    const world = await start((job) => job.sleep("hour", "1h").then(() => job.write("awake")), {
+    const world = await startRun((run) => run.sleep("hour", "1h").then(() => run.write("awake")), {
       simulated: { limits },
     });
     const page = await (await Reader.open(world)).pass(3_602_000, 500);
@@ -266,7 +288,7 @@ describe("a job that waits", () => {
   });
 
   test("shows its answer to a signal within seconds", async () => {
-    const world = await start(async (job) => job.write(String(await job.waitFor("go"))));
+    const world = await startRun(async (run) => run.write(String(await run.waitFor("go"))));
     const page = await (await Reader.open(world)).pass(600_000, 500);
     await sendSignal(await world.engineQueue(), "job0", "go", "gone");
     expect((await page.pass(5_500)).text).toBe("gone");

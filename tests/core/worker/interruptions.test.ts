@@ -1,13 +1,13 @@
 /** Handlers that catch everything, while their worker stops, their drain ends or their time runs out. */
 
 import { describe, expect, test } from "bun:test";
-import { seededRandom } from "../../../../runtimes/simulated.ts";
-import { type HandlerOptions, type Job, PermanentError, queue } from "../../../../src/mod.ts";
-import { define } from "../../../support/draining.ts";
-import { inFirstAttempt, SPARE_ATTEMPT } from "../../../support/first_attempt.ts";
-import { defineWorker, drain } from "../../../support/parts.ts";
-import { sized } from "../../../support/sized.ts";
-import { noStrayRejections, World } from "../../../support/world.ts";
+import { seededRandom } from "../../../runtimes/simulated.ts";
+import { type HandlerOptions, type Job, PermanentError, queue } from "../../../src/mod.ts";
+import { define } from "../../support/draining.ts";
+import { inFirstAttempt, SPARE_ATTEMPT } from "../../support/first_attempt.ts";
+import { defineWorker, drain } from "../../support/parts.ts";
+import { sized } from "../../support/sized.ts";
+import { noStrayRejections, World } from "../../support/world.ts";
 
 noStrayRejections();
 
@@ -42,22 +42,6 @@ const bounced = () => "bounced";
 
 /** Ways to send one mail. */
 const WAYS: ((job: Job, mail: string, send: Send) => Promise<string>)[] = [
-  (job, mail, send) => job.step(mail, () => send(mail)),
-  (job, mail, send) => job.step(mail, () => send(mail), { maxAttempts: 1 }),
-  (job, mail, send) => job.step(mail, () => send(mail, job.signal).catch(bounced)),
-  (job, mail, send) => job.step(mail, () => job.step("inner", () => send(mail)).catch(bounced)),
-  (job, mail) =>
-    job.step(mail, async () => (await job.fetch(`http://127.0.0.1/${mail}`)).text().catch(bounced)),
-  (job, mail, send) => job.sleep(mail, 5).then(() => job.step(mail, () => send(mail))),
-];
-/** A handler that takes the signal outside of steps passes it to all of them. */
-const WAYS_WITH_SHARED_SIGNAL: typeof WAYS = [
-  (job, mail, send) => {
-    const { signal } = job;
-    return job.step(mail, () => send(mail, signal).catch(bounced));
-  },
-];
-const WAYS_WITHOUT_STEPS: typeof WAYS = [
   (job, mail, send) => send(mail, job.signal),
   async (job, mail) => (await job.fetch(`http://127.0.0.1/${mail}`)).text(),
 ];
@@ -70,16 +54,13 @@ const REACTIONS: ((job: Job, error: unknown) => unknown)[] = [
   (job) => job.deadLetter("gave up"),
   (job) => job.retry(),
   (job) => job.enqueue(bounces, "bounced"),
-  (job) => job.step("report", () => 1).catch(bounced),
 ];
 
 /** Runs a generated handler to its end. Its first worker stops, or its first drain ends, after `stopMs`. */
 async function run(seed: number, host: "worker" | "drain", stopMs?: number) {
   const random = seededRandom(seed);
   const pick = <T>(list: T[]) => list[Math.floor(random() * list.length)] as T;
-  const ways = [WAYS, WAYS_WITHOUT_STEPS, WAYS, WAYS_WITH_SHARED_SIGNAL][seed % 4] as typeof WAYS;
-  const hasSteps = ways !== WAYS_WITHOUT_STEPS;
-  const plan = MAILS.map((mail) => [mail, pick(ways)] as const);
+  const plan = MAILS.map((mail) => [mail, pick(WAYS)] as const);
   const [react, isParallel] = [REACTIONS[seed % REACTIONS.length], random() < 0.3];
   const world = new World({ roundTripMs: 2 });
   const { platform, broker } = world;
@@ -96,7 +77,7 @@ async function run(seed: number, host: "worker" | "drain", stopMs?: number) {
     for (const part of plan) results.push(await one(part));
     return results;
   };
-  const definition = define(handler as never, { ...SPARE_ATTEMPT, keepDone: {} }, { graceMs: 0 });
+  const definition = define(handler as never, { ...SPARE_ATTEMPT, keepDone: {} }, { grace: 0 });
   await world.add(1);
   if (stopMs !== undefined) {
     const signal = new AbortController();
@@ -114,8 +95,8 @@ async function run(seed: number, host: "worker" | "drain", stopMs?: number) {
   return {
     done: (await world.peek("done")).map(({ result, attempts }) => [result, attempts]),
     bounces: await world.peek("ready", "bounces"),
-    // Only steps keep work from being repeated.
-    sent: (hasSteps ? sent : [...new Set(sent)]).sort(),
+    // An interrupted job begins again.
+    sent: [...new Set(sent)].sort(),
   };
 }
 
@@ -141,7 +122,7 @@ async function stopped(handler: (job: Job, world: World) => Promise<unknown>, op
     const worker = await world.start(
       inFirstAttempt((job: Job) => handler(job, world)),
       { ...SPARE_ATTEMPT, ...options },
-      { graceMs: 0 },
+      { grace: 0 },
     );
     await (isLast ? world.untilEmpty() : world.platform.pass(25));
     await world.platform.run(worker.stop());
@@ -159,43 +140,6 @@ describe("after a stop", () => {
     expect(verdicts).toEqual(["ack"]);
   });
 
-  test("a step without the signal is saved, although an earlier step took it", async () => {
-    const sent: string[] = [];
-    await stopped(async (job, world) => {
-      await job.step("load", () => job.signal.throwIfAborted());
-      await job.step("charge", () => world.platform.sleep(500).then(() => sent.push("charge")));
-    });
-    expect(sent).toEqual(["charge"]);
-  });
-
-  test("a finished step's signal is aborted only when the run is over", async () => {
-    const sent: string[] = [];
-    const signals: AbortSignal[] = [];
-    await stopped(async (job, world) => {
-      let signal: AbortSignal | undefined;
-      const send = (mail: string) => {
-        signal ??= signals[signals.push(job.signal) - 1];
-        return service(world, sent).send(mail, signal).catch(bounced);
-      };
-      for (const mail of MAILS) await job.step(mail, () => send(mail));
-    });
-    expect([sent, signals.map(({ aborted }) => aborted)]).toEqual([MAILS, [true, false]]);
-  });
-
-  test.each([
-    ["used its attempts", new Error("declined"), { maxAttempts: 1 }],
-    ["threw a PermanentError", new PermanentError("declined"), undefined],
-  ])("a step that %s beside an interrupted one does not run again", async (_, error, options) => {
-    let payments = 0;
-    const verdicts = await stopped((job, world) =>
-      Promise.allSettled([
-        job.step("pay", () => ++payments && Promise.reject(error), options),
-        job.step("slow", () => world.platform.sleep(100)),
-      ]),
-    );
-    expect([verdicts, payments]).toEqual([["release", "ack"], 1]);
-  });
-
   test.each([
     ["hands over the rest of its work", 0, ["a", "b", "c", "d"]],
     ["is interrupted all the same if that has a delay", 1_000, ["a", "b", "a", "b", "c", "d"]],
@@ -209,21 +153,10 @@ describe("after a stop", () => {
           left.shift();
         }
       } catch {
-        await job.enqueue(queue("work"), left, { delayMs });
+        await job.enqueue(queue("work"), left, { delay: delayMs });
       }
     });
     expect(sent).toEqual(expected);
-  });
-
-  test("a loop that catches its errors and pauses for too long loses no attempt", async () => {
-    const sent: string[] = [];
-    const verdicts = await stopped(async (job, world) => {
-      for (const mail of MAILS) {
-        await job.step(mail, () => sent.push(mail)).catch(bounced);
-        await world.platform.sleep(1_500);
-      }
-    });
-    expect([verdicts.at(-1), sent]).toEqual(["ack", MAILS]);
   });
 
   test.each([
@@ -246,7 +179,7 @@ describe("after a stop", () => {
       { batchSize: 4 },
     );
     for (const isLast of [false, true]) {
-      const worker = await world.startDefinition(defineWorker({ queues: [handler], graceMs: 0 }));
+      const worker = await world.startDefinition(defineWorker({ queues: [handler], grace: 0 }));
       await (isLast ? world.untilEmpty() : world.until(() => sent.length === 2));
       await world.platform.run(worker.stop());
     }
@@ -263,9 +196,9 @@ test.each(REACTIONS.map((react, index) => [index, react] as const))(
     await world.add(1);
     const handler = async (job: Job) => {
       for (const mail of MAILS)
-        await job.step(mail, () => send(mail, job.signal)).catch((error) => react(job, error));
+        if (!sent.includes(mail)) await send(mail, job.signal).catch((error) => react(job, error));
     };
-    const worker = await world.start(handler, { timeoutMs: 25, backoff: () => 1 });
+    const worker = await world.start(handler, { timeout: 25, backoff: () => 1 });
     await world.untilEmpty();
     await world.platform.run(worker.stop());
     expect([sent, world.told("finished").map(({ verdict }) => verdict)]).toEqual([MAILS, ["retry", "ack"]]);
@@ -302,6 +235,6 @@ test("a handler that caught the end of a drain's time is not done", async () => 
     const { pause } = service(world, []);
     for (let n = 0; n < 1_000; n++) await pause(job.signal).catch(bounced);
   });
-  const report = await platform.run(drain(definition, { broker, platform, budget: { maxMs: 5_000 } }));
+  const report = await platform.run(drain(definition, { broker, platform, budget: { maxTime: 5_000 } }));
   expect(report).toMatchObject({ acked: 0, stopped: "time" });
 });
