@@ -47,7 +47,7 @@ export function groupText(group: NewGroup): string {
   const { queue, job, dedupeWindowMs } = fromSavedFollowUp(group.whenDone);
   const [when, record] = jobArgs(job);
   const head = [onDead, onCancelled, queue, dedupeWindowMs, when, job.id, outer].join("|");
-  // Earlier releases would misread a further field of the head.
+  // The head has fixed fields, so further ones go into the JSON.
   const json = JSON.stringify({ standIn: standInId(job) || undefined, ...group });
   return [id, writeCounts(counts), moving, head, json, record].join("\n");
 }

@@ -7,7 +7,6 @@
 import { AFTER_HEADER } from "../../../../src/broker.ts";
 import { REMEMBER_LEASE_MS } from "../../../kit/remembered.ts";
 import { MAX_STEP_BYTES, MAX_STEP_JOBS } from "../../connection/steps.ts";
-import { SPREAD_FORMAT } from "../../format/version.ts";
 import { lua } from "../base/lua.ts";
 import { script } from "../base/script.ts";
 import { ENDING_LEASES } from "../delivery/leases.ts";
@@ -93,7 +92,7 @@ if wanted.done then
   removed = drop_done(1000)
   if call('EXISTS', DONE) == 1 then sweep.jobs = 0 end
 end
-if state.window or state.keys or state.grouped or state.related or state.format == '${SPREAD_FORMAT}' then
+if state.window or state.keys or state.grouped or state.related or state.runs then
   if wanted.ready then
     sweep_waiting(sweep)
     sweep_ready(sweep)

@@ -8,7 +8,7 @@
  * @module
  */
 import { DENIED } from "../../connection/errors.ts";
-import { NEWER_FORMAT, SPREAD_FORMAT } from "../../format/version.ts";
+import { FORMAT, NEWER_FORMAT } from "../../format/version.ts";
 import { lua } from "./lua.ts";
 import { CLEAN_UP } from "./undo_log.ts";
 
@@ -121,14 +121,14 @@ local function read_state(prefix, is_clean)
     'limited', 'note', 'walk', 'runs', 'outdated', 'outbox', 'full')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
-  if format and not string.find(format, '^[1-${SPREAD_FORMAT}]$') then
+  if format and not string.find(format, '^[1-${FORMAT}]$') then
     return nil, '${NEWER_FORMAT} ' .. format
   end
   if counter and (#counter > 15 or not string.find(counter, '^%d+$')) then
     return nil, 'WRONGTYPE of the counter of places'
   end
   if fields[18] then keep_indexes(prefix) end
-  local log, counted = fields[27] ~= '' and fields[27], fields[12]
+  local log = fields[27] ~= '' and fields[27]
   if log and not is_clean then${CLEAN_UP}
     return read_state(prefix, true)
   end
@@ -152,7 +152,7 @@ local function read_state(prefix, is_clean)
     -- '1' if the queue ever had jobs with keys, '2' if it had some with NewJob.unique.
     keys = fields[11],
     -- Missing if counters may be wrong. See storage/recount.ts.
-    counted = not log and counted,
+    counted = not log and fields[12],
     walk = not log and fields[28] ~= '' and fields[28],
     -- Set once the queue has had a run, or a job with a wait or a signal. See undo_log.ts.
     runs = fields[29],

@@ -10,17 +10,16 @@
  * the log also lists commands. Until the commit they undo the change, and afterwards they complete it.
  * The same holds for a call that adds several jobs with ids, and for the outbox.
  *
- * - `note` is `PARTS|CHANGE|OWNER`. The fields `note:1` to `note:PARTS` have the commands, last one first.
+ * - `note` is `+PARTS|CHANGE|OWNER`. The fields `note:1` to `note:PARTS` have the commands, last one first.
  *   A command may have a condition: an answer, or its beginning, and the read that must return it.
  * - Each queue has a log for its own keys. A change of several queues has a name, and commits in its owner,
  *   the script's queue. The others undo it only while the owner's log has that name. With the commit,
  *   the owner's field `rest:PREFIX` gets the name and the commands that complete the change in another queue.
- * - Releases up to 0.6 know no logs, and the commands are wrong once one of those has moved jobs. So a log
- *   comes with a flaw that they fix first: the format {@linkcode LOGGED_FORMAT}, or else a missing `counted`.
+ * - A stored `note` may lack the `+`. Scripts of the previous release would skip the commands, and fail at
+ *   that sign instead. So they leave the queue alone until one of these scripts has cleaned up.
  *
  * @module
  */
-import { FORMAT, LOGGED_FORMAT, SPREAD_FORMAT } from "../../format/version.ts";
 import { exposing, lua } from "./lua.ts";
 
 /** A log reserves so many places ahead, which saves the script's later changes a command each. */
@@ -29,14 +28,14 @@ const SPARE_PLACES = 10_000;
 /** The part of `read_state` that follows an undo log. Running it again, or only its start, does no harm. */
 export const CLEAN_UP = lua`
 local hash = prefix .. 'queue'
-local parts, name, from = string.match(log, '^(%d+)(|[^|]*|)()')
+local parts, name, from = string.match(log, '(%d+)(|[^|]*|)()')
 local owner = string.sub(log, from)
-local is_valid, rest = format == '${LOGGED_FORMAT}' or not counted, nil
+local is_valid, rest = true, nil
 if owner ~= '' and not contains(tostring((try('HGET', owner, 'note'))), name) then
   rest = tostring((try('HGET', owner, 'rest:' .. prefix)))
   parts = string.sub(rest, 1, #name) == name and 1 or 0
 end
-for part = is_valid and tonumber(parts) or 0, 1, -1 do
+for part = tonumber(parts), 1, -1 do
   local entries = cjson.decode(rest and string.sub(rest, #name + 1) or call('HGET', hash, 'note:' .. part))
   for i = #entries, 1, -1 do
     local command, conditions = entries[i][1], entries[i]
@@ -56,9 +55,7 @@ for part = is_valid and tonumber(parts) or 0, 1, -1 do
   end
 end
 try('UNLINK', prefix .. 'outlook')
-if not error_in(try('HDEL', hash, 'note', 'counted', 'walk')) and format == '${LOGGED_FORMAT}' then
-  try('HSET', hash, 'format', ${FORMAT})
-end
+try('HDEL', hash, 'note', 'counted', 'walk')
 `;
 
 const WRITING = lua`
@@ -73,7 +70,7 @@ end
 
 local function lists_commands()
   for _, q in ipairs(queues) do
-    if q.runs or q.related or q.grouped or q.format == '${SPREAD_FORMAT}' then return true end
+    if q.runs or q.related or q.grouped then return true end
   end
   return change.is_logged
 end
@@ -136,7 +133,7 @@ local function save_log(q, name)
   local is_needed = field or log.place > log.reserved
   if not (log.entries[1] or log.text or is_needed or has_counters(q)) then return end
   local command, parts = {'HSET', q.prefix .. 'queue'}, log.parts + (log.entries[1] and 1 or 0)
-  local text = parts .. '|' .. (parts > 0 and current.name or '') .. '|' .. (log.owner or '')
+  local text = '+' .. parts .. '|' .. (parts > 0 and current.name or '') .. '|' .. (log.owner or '')
   if text == log.text and not (log.entries[1] or is_needed) then return end
   add_pair(command, 'note', text)
   add_pair(command, 'place', whole(log.place + ${SPARE_PLACES}))
@@ -151,8 +148,6 @@ local function save_log(q, name)
       log.last['rest:' .. other.prefix] = ''
     end
   end
-  local lowers_format = parts > 0 and q.format == '${FORMAT}'
-  if lowers_format then add_pair(command, 'format', ${LOGGED_FORMAT}) end
   log.entries = {}
   local refusal = insist(command)
   if refusal then
@@ -167,12 +162,6 @@ local function save_log(q, name)
   log.last.place = whole(log.place)
   log.last.note = ''
   if parts > 0 then log.last['note:' .. parts] = '' end
-  if lowers_format then
-    log.last.format = true
-  elseif parts > 0 and q.counted and not log.last.counted then
-    insist({'HDEL', q.prefix .. 'queue', 'counted'})
-    log.last.counted = 1
-  end
 end
 
 -- Call before a write that stores or deletes a job. It costs a command only if a log has changed.
@@ -224,8 +213,8 @@ local function void_logs()
     log.field = nil
     log.place = math.min(log.place, log.reserved)
     log.last.place = log.text and whole(log.place)
-    if log.text and log.text ~= '0||' then
-      log.text = '0||'
+    if log.text and log.text ~= '+0||' then
+      log.text = '+0||'
       if insist({'HSET', q.prefix .. 'queue', 'note', log.text}) then drop_log(q) end
     end
   end
@@ -236,7 +225,6 @@ local function close_logs()
   local failure
   for _, q in ipairs(queues) do
     local log, command = log_of(q), {'HSET', q.prefix .. 'queue'}
-    if log.last.format then log.last.format = q.format end
     for name, value in pairs(log.last) do
       if not (log.is_distrusted and (name == 'counted' or name == 'walk')) then add_pair(command, name, value) end
     end

@@ -3,7 +3,7 @@
  *
  * New keys still have room. So the job moves to a lease of its own, `aside:PLACE:KEY`, and the string
  * `verdict:` with that id keeps its verdict. Its worker is then done with it. When that lease expires, an
- * exchange tries the verdict again, and the handler is not called. Earlier releases run the job again.
+ * exchange tries the verdict again, and the handler is not called.
  *
  * Undoing a single verdict takes a copy of the script's state. So all of this only runs while the queue has
  * the field `full`, which is `TIME|KEY` of the last refusal. The script that first sets it fails.
@@ -20,7 +20,7 @@ export const MAX_SET_ASIDE = 500;
 const MAX_WAIT_MS = 30_000;
 /** Each try costs commands. So a verdict waits at least this long for each other one, in milliseconds. */
 const WAIT_PER_VERDICT_MS = 1_000;
-/** Deletes a verdict whose job an earlier release has taken, in milliseconds. */
+/** Deletes a verdict that has lost its job, in milliseconds. */
 const KEEP_VERDICT_MS = 30 * 86_400_000;
 /** The field `full` stays this long, so that the failed request finds it when it is resent. */
 const KEEP_FULL_MS = 10_000;

@@ -200,7 +200,7 @@ local function add(q, jobs, window, may_jump, stand_ins)
     local record = place(number) .. '|' .. at .. '|' .. jobs[i + 1]
     local digit = unique == '' and '0' or digit_of(record, unique)
     if digit == '2' and stand_ins then
-      -- A job that an earlier release has stored comes without that id.
+      -- A stored follow-up may have no id to stand in.
       local id = stand_ins[#digits + 1]
       record = without_taken_id(record, id ~= '' and id or 'taken-' .. at .. '-' .. place(number))
       delay = '0'

@@ -8,7 +8,7 @@
  * @module
  */
 import { REMEMBER_REQUEST_MS } from "../../../kit/remembered.ts";
-import { FORMAT, LOGGED_FORMAT, SPREAD_FORMAT } from "../../format/version.ts";
+import { FORMAT } from "../../format/version.ts";
 import { INFO } from "../admin/checks.ts";
 import { lua } from "../base/lua.ts";
 import { MAX_ITEMS } from "../base/writes.ts";
@@ -45,7 +45,7 @@ if is_plain then
     local format, generation, counted, known_size, known_window, kept, log, counter, runs, related, grouped =
       unpack(call('HMGET', queue, 'format', 'generation', 'counted', 'largest', 'window', 'kept', 'note', 'place',
         'runs', 'related', 'grouped'))
-    if format ~= '${FORMAT}' and format ~= '${SPREAD_FORMAT}' or not counted or log and log ~= '' then return end
+    if format ~= '${FORMAT}' or not counted or log and log ~= '' then return end
     if not generation or args[1] ~= '' and args[1] ~= generation then return end
     local persistence, number = '', tonumber(counter or 0)
     if checks ~= '' then
@@ -100,14 +100,10 @@ if is_plain then
     if ids[1] and window ~= known_window then fields = {'window', window, unpack(fields)} end
     if texts[1] then fields = {'runs', 1, unpack(fields)} end
     -- See base/undo_log.ts and guard_ids.
-    local needs_log = ids[1] and count > 1 or texts[1] or runs or related or grouped or format ~= '${FORMAT}'
-    if needs_log then
-      fields = {'note', '1||', 'note:1', cjson.encode(undos),
-        'format', format == '${FORMAT}' and ${LOGGED_FORMAT} or format, unpack(fields)}
-    end
+    local needs_log = ids[1] and count > 1 or texts[1] or runs or related or grouped
+    if needs_log then fields = {'note', '+1||', 'note:1', cjson.encode(undos), unpack(fields)} end
     call('HSET', queue, unpack(fields))
-    progress.closing = needs_log and {'HSET', queue, 'note', '', 'note:1', '', 'format', format, 'counted', 1}
-    if format ~= '${FORMAT}' then call('HDEL', queue, 'counted') end
+    progress.closing = needs_log and {'HSET', queue, 'note', '', 'note:1', ''}
     for i, command in ipairs(writes) do
       if not call(unpack(command)) then return end
       progress.done = i

@@ -9,7 +9,7 @@
  * a long list is not indexed: its jobs move to `returned`, where they keep their order.
  *
  * No job depends on an index. One that cannot be written is deleted, and one is only used while it has as
- * many entries as there are jobs. So jobs from an older Eddy are found too.
+ * many entries as there are jobs. So a job that was stored without an entry is found too.
  *
  * @module
  */

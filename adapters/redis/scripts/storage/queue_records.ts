@@ -11,8 +11,8 @@
  * @module
  */
 import { MAX_RECORDS, MAX_RECORDS_LENGTH } from "../../../../src/broker.ts";
+import { RUN_PREFIX } from "../../../kit/core.ts";
 import { MAX_STEP_BYTES } from "../../connection/steps.ts";
-import { SPREAD_FORMAT } from "../../format/version.ts";
 import { lua } from "../base/lua.ts";
 import { script } from "../base/script.ts";
 import { ADD } from "../enqueue/add.ts";
@@ -46,7 +46,8 @@ end
 -- Returns the names in a range. The first count of them leave none out.
 local function names_between(after, before, count)
   local names = call('ZRANGEBYLEX', NAMES, '(' .. after, '(' .. before, 'LIMIT', 0, count)
-  if state.format ~= '${SPREAD_FORMAT}' then return names end
+  -- Only pages have series. A semicolon sorts right after a colon.
+  if not is_before(after, '${RUN_PREFIX.replace(":", ";")}') or not is_before('${RUN_PREFIX}', before) then return names end
   local common, from = #names, '[' .. (series_of(after) or after)
   for _, series in ipairs(call('ZRANGEBYLEX', PREFIX .. 'records:runs', from, '(' .. before, 'LIMIT', 0, count + 1)) do
     if #names - common >= count then break end

@@ -3,7 +3,7 @@
  * `queue_records.ts` describes their keys.
  *
  * The pages of a run form a series: their names differ only in the number at the end. Each series has a hash
- * of its own. Pages that an earlier release stored stay in the common hash until they are deleted.
+ * of its own. A page that is in the common hash instead stays there until it is deleted.
  *
  * @module
  */
@@ -120,7 +120,7 @@ end
 -- Replaces the batch old by new. The function remove gets the deletes: must, or on_commit.
 local function write_batch(old, new, remove)
   for _, name in ipairs(new.names) do
-    if new.texts[name] and series_of(name) then raise_format() end
+    if new.texts[name] and series_of(name) then mark_runs(state) end
   end
   -- A schedule's record says that its jobs are stored.
   if state.lines and next(state.joined) then save_joined(state) end

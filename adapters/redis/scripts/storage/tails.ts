@@ -6,21 +6,15 @@
  *
  * @module
  */
-import { SPREAD_FORMAT } from "../../format/version.ts";
 import { lua } from "../base/lua.ts";
 
 /** A shorter tail stays in its record, which saves three commands for each wait. In bytes. */
 const MAX_TAIL_BYTES = 2_000;
 
 export const TAILS = lua`
--- Call before storing something that the earlier format has no place for.
-local function raise_format()
-  if state.format ~= '${SPREAD_FORMAT}' then set_field(state, 'format', '${SPREAD_FORMAT}') end
-end
-
 -- Returns the key of a detached tail, its size, and its position. The record begins at start in the text.
 local function tail_of(q, text, start)
-  if q.format ~= '${SPREAD_FORMAT}' or string.find(text, '\n', start or 1, true) ~= #text then return end
+  if string.byte(text, -1) ~= 10 or string.find(text, '\n', start or 1, true) ~= #text then return end
   if not contains(text, '\t@') then return end
   local at, name, size = string.match(text, '()\t@(%d+):(%d+)\n$', math.max(1, #text - 40))
   return at and q.prefix .. 'tail:' .. name, size, at
@@ -32,10 +26,10 @@ local function whole_size(record) return #record + (select(2, tail_of(state, rec
 local function detach(record, name)
   local at = #record > ${MAX_TAIL_BYTES} and level_of(record) and #record + 1 - #split_waits(record).tail
   local tail = at and string.sub(record, at) or ''
-  -- Only runs, so that earlier releases can go on using the queues of plain jobs.
+  -- Only runs, so that plain jobs stay on the fast path.
   if #tail <= ${MAX_TAIL_BYTES} or not contains(tail, '\\"run\\":') or string.byte(tail, 1) ~= 9 then return record end
   name = name or string.match(record, '^%d+')
-  raise_format()
+  mark_runs(state)
   store({'SET', PREFIX .. 'tail:' .. name, tail}, {'UNLINK', PREFIX .. 'tail:' .. name})
   return string.sub(record, 1, at) .. '@' .. name .. ':' .. whole(#tail) .. '\n'
 end
