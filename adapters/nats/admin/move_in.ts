@@ -9,6 +9,7 @@ import { allEnded, byteLength, hashOf, isOtherKey, withoutTakenId } from "../../
 import { levelOf } from "../../kit/levels.ts";
 import { publishMessage } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
+import { laterTail } from "../delayed/subjects.ts";
 import { withFailures } from "../delivery/destination.ts";
 import type { OutgoingJob } from "../enqueue/enqueue.ts";
 import type { Refusal } from "../ids/holders.ts";
@@ -173,6 +174,6 @@ function placeOf(
       headers: [...headers, [HEADER.priority, priority]],
     };
   const tail =
-    dueAt > now ? queue.laterTail({ dueAt, level }, name.replace("/", "-"), isTracked) : levelTail(level);
+    dueAt > now ? laterTail({ dueAt, level }, name.replace("/", "-"), isTracked) : levelTail(level);
   return { stream: names.jobs, subject: names.subject + tail, headers };
 }

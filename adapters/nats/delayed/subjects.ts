@@ -5,7 +5,7 @@
  * are the due time in base 4, one for each token, so a few filters match all jobs that are due by some time.
  * They count down, because the server can leave out the start of a sorted list, but not its end.
  *
- * Earlier releases read only a subject's end, so they run both kinds. Their streams take only short ones.
+ * New jobs get sorted subjects. Stored jobs may have short ones.
  *
  * @module
  */
@@ -29,13 +29,14 @@ export interface DueTime {
 }
 
 /**
- * Returns the end of a delayed job's subject. It is a short one without `kind`.
+ * Returns the end of a delayed job's subject.
  *
  * @param unique distinguishes jobs that are due at the same time.
  */
-export function laterTail({ dueAt, level }: DueTime, unique: string, kind?: Kind): string {
+export function laterTail({ dueAt, level }: DueTime, unique: string, isTracked = false): string {
+  const kind: Kind = isTracked ? "tracked" : "plain";
   const tail = `.later.${String(dueAt).padStart(13, "0")}.${priorityOf(level)}.${unique}`;
-  return kind === undefined ? tail : `.later.${digitsOf(dueAt).join(".")}.${kind}${tail}`;
+  return `.later.${digitsOf(dueAt).join(".")}.${kind}${tail}`;
 }
 
 /** Returns undefined for the subject of anything but a delayed job. */

@@ -7,7 +7,7 @@
 import type { Verdict } from "../../../src/broker.ts";
 import { BrokerError, byteLength } from "../../kit/core.ts";
 import type { JetStreamApi, StoredMessage } from "../connection/jetstream_api.ts";
-import { PACED } from "../delayed/subjects.ts";
+import { laterTail, PACED } from "../delayed/subjects.ts";
 import {
   asciiJson,
   HEADER,
@@ -102,7 +102,7 @@ function placeFor(
       if (waitsFor === undefined)
         return inJobs(returnedTail(level), [HEADER.place, placeInLevel(message)], ...kept);
       if (waitsFor === "turn") return inJobs(lineTail(key), [HEADER.priority, priority], ...kept);
-      return inJobs(queue.laterTail({ dueAt: waitsFor, level }, PACED + unique, true), ...kept);
+      return inJobs(laterTail({ dueAt: waitsFor, level }, PACED + unique, true), ...kept);
     }
     case "dead":
       return {
@@ -121,7 +121,7 @@ function placeFor(
         return inJobs(lineTail(key), attempts, [HEADER.priority, priority]);
       if (!(delayMs > 0)) return inJobs(levelTail(level), attempts);
       const dueAt = clock.latest(queue.now()) + delayMs;
-      return inJobs(queue.laterTail({ dueAt, level }, unique, isTracked), attempts, [
+      return inJobs(laterTail({ dueAt, level }, unique, isTracked), attempts, [
         HEADER.delay,
         String(delayMs),
       ]);

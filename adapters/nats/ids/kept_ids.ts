@@ -1,8 +1,8 @@
 /**
  * Kept ids: a job with a user's id has a record, and its id stays taken for a window after its end.
  *
- * The job's producer ends its uid with the window, and all releases copy a uid to each later message. Up to
- * 0.11.0, most uids had no window. An ack leaves a note (see `tracking/results.ts`), and a dead letter has the
+ * The job's producer ends its uid with the window, and each later message has a copy of that uid. A stored
+ * uid may have no window. An ack leaves a note (see `tracking/results.ts`), and a dead letter has the
  * window's end in its record.
  *
  * @module

@@ -1,9 +1,8 @@
 /**
  * Checks the messages of one round of a claim against their keys' limits, just before they are delivered.
  *
- * `turns.ts` makes a job ready only when it expects the job to pass. But a limit can change, a job can return
- * after a crash, and producers of 0.8.0 know no rate. So a rate holds because each start is counted here, by
- * compare-and-set.
+ * `turns.ts` makes a job ready only when it expects the job to pass. But a limit can change, and a job can
+ * return after a crash. So a rate holds because each start is counted here, by compare-and-set.
  *
  * @module
  */

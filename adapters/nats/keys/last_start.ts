@@ -1,6 +1,6 @@
 /**
- * The last start of a key that has a rate. It is a value beside the key's turns, because clients of 0.8.0
- * rewrite and remove those. Times are Unix milliseconds of the server's clock.
+ * The last start of a key that has a rate. It is a value of its own, beside the key's turns.
+ * Times are Unix milliseconds of the server's clock.
  *
  * @module
  */

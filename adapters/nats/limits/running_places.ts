@@ -79,7 +79,7 @@ export class Places {
 
   /**
    * Returns false if the lease's places have gone to others. A lease from before the limit gets its places.
-   * It keeps them after the limit is removed, because a rollback may restore that.
+   * It keeps them after the limit is removed, because the app's next deploy may restore that.
    */
   async renew(api: JetStreamApi, lease: NatsLease): Promise<boolean> {
     const hadPlaces = this.#own.has(lease.id);

@@ -1,6 +1,6 @@
 /**
- * Finds the queue that a prefix may hide. Up to 0.5.0, Eddy ignored the prefix in a URL, so an unchanged app
- * may have its jobs under the default one.
+ * Finds the queue that a prefix may hide. An app whose URL has a prefix may have stored its jobs under the
+ * default one, as the warning explains.
  *
  * @module
  */

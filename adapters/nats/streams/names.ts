@@ -27,7 +27,7 @@ export interface QueueNames {
 export function queueNamesOf(prefix: string, name: string): QueueNames {
   const root = prefix.toLowerCase();
   // A dot would end the token, and no queue has `~`. Percent-encoding could make a stream's name too long.
-  // Colons stay, because a worker of an earlier release that reports to this queue would not replace them.
+  // Colons stay, because the names of existing streams have them.
   const queue = name.replaceAll(".", "~");
   return {
     jobs: `${prefix}_JOBS_${queue}`,
@@ -90,5 +90,5 @@ export function keyOfLine(subject: string): string | undefined {
 export const PAUSED_TAIL = ".state.paused";
 /** The end of the subject for the note of the last drain. */
 export const DRAIN_TAIL = ".state.drain";
-/** The end of the subject for a scratch message. Earlier releases read the server's time from it. */
+/** The end of the subject for a scratch message. */
 export const CLOCK_TAIL = ".state.clock";

@@ -1,12 +1,13 @@
 /**
- * Gives records to the jobs that an earlier release stored with an id, but without a record.
+ * Gives records to the jobs that are stored with an id, but without a record.
  *
  * A pass reads the queue's streams once, oldest first. Any client may continue it from its stored progress, and
- * may repeat each step. A queue that this release has created needs no pass.
+ * may repeat each step. A stream with `NEW_QUEUE_METADATA` needs no pass.
  *
  * Such a job's message stays plain, and its record only points to it until a worker takes it over. Otherwise a
- * worker of 0.11.0, which copies the message without reading the record, would make the job stale. If that
- * worker leaves the record without its message, the pass goes on to the stream's end to find the copy.
+ * worker of the previous release, which copies the message without reading the record, would make the job
+ * stale. If that worker leaves the record without its message, the pass goes on to the stream's end to find
+ * the copy.
  *
  * @module
  */
@@ -71,7 +72,7 @@ interface AdoptingQueue {
 
 export class Adoption {
   readonly #queue: AdoptingQueue;
-  /** Undefined unless an earlier release has created the queue. */
+  /** Undefined if the stream has `NEW_QUEUE_METADATA`. */
   #progress: Progress | undefined;
   /** True if the stream's metadata says that the pass is done. */
   #isMarked = false;
@@ -127,7 +128,7 @@ export class Adoption {
       const end = await this.#nextSlice(api);
       if (end !== "outOfTime") return end === "atEnd";
     } while (this.#queue.now() < until);
-    const why = `Eddy is still reading the ids of the jobs that an earlier release stored in queue ${name}`;
+    const why = `Eddy is still reading the ids of the jobs that are stored without a record in queue ${name}`;
     const message = `Cannot ${api.verb} yet: ${why}. Try again, which continues that work`;
     throw new BrokerError("nats", api.verb, message, { unchanged: true });
   }

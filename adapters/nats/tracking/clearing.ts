@@ -47,7 +47,7 @@ export async function clearJobs(
   const { queue, records } = deps;
   let isFull =
     (await queue.store.has(api, `${JOB}.>`)) && isNearlyFull(await api.streamInfo(queue.names.state));
-  // An earlier release may have left the message of a cancelled job behind.
+  // The message of a cancelled job may still be stored.
   const stayed: JobRecord[] = [];
   const seen = new Set<string>();
   const before = await cancelEach(api, deps, async (entry) => {
