@@ -1,6 +1,6 @@
 /**
- * The limits of single keys. They are rows of `eddy_records` under the negative number of their queue, so
- * earlier releases can still open the database. A row with an empty name marks a queue that has had one.
+ * The limits of single keys. They are rows of `eddy_records` under the negative number of their queue.
+ * A row with an empty name marks a queue that has had one.
  *
  * @module
  */

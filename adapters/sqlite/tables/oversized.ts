@@ -1,6 +1,6 @@
 /**
  * Jobs that outgrow their row. Workers keep a job within `maxJobBytes`, but they do not count its result or
- * its errors, and earlier releases counted nothing.
+ * its errors, and a stored job may be larger.
  *
  * SQLite's refusal rolls back the whole request. So the job gets a smaller verdict in a transaction of its
  * own, and then the request runs again.

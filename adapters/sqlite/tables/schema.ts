@@ -214,7 +214,7 @@ export function prepareSchema(driver: SqlDriver): void {
     if (version >= 3 && version < 7) driver.exec("ALTER TABLE eddy_done ADD COLUMN known_until INTEGER");
     driver.exec(TABLES);
     driver.exec(GROUP_TABLES);
-    // Earlier versions forgot the counter of a group after 30 days.
+    // In these versions, the counter of a group expired after 30 days.
     if (version < 5)
       driver.exec(`UPDATE eddy_seen SET until = until + ${REMEMBER_GROUP_MS} WHERE kind = 'group'`);
     driver.exec(RECORD_TABLE);
