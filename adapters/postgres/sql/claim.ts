@@ -7,7 +7,7 @@ import { REDELIVER_MS } from "./messages.ts";
 import { SAVED_TEXT } from "./saved.ts";
 import { HAS_RATE } from "./urgent.ts";
 
-/** The first columns of a job. `jobs.ts` reads them by position, also in earlier releases. */
+/** The first columns of a job. `jobs.ts` reads them by position, also in the previous release. */
 const DELIVERED = `place id attempts enqueued_at level is_text size suspect headers key saved`;
 const SHOWN = `${DELIVERED} state due_at ended_at error result`;
 

@@ -5,13 +5,10 @@
 export const SCHEMA_VERSION = 11;
 
 /**
- * The oldest version whose workers can use this schema. Older ones refuse to start, so increasing it rules
- * out rolling deploys and rollbacks.
+ * The version of the previous release. Its workers can use this schema during a deploy, and older ones refuse
+ * to start. `eddy check` reads a schema of that version without upgrading it.
  */
-export const OLDEST_COMPATIBLE = 1;
-
-/** The oldest version whose jobs `eddy check` can list and find without an upgrade. */
-export const OLDEST_READABLE = 10;
+export const OLDEST_COMPATIBLE = 10;
 
 /** A time that never comes, in Unix milliseconds. JavaScript can hold it exactly. */
 export const NEVER = Number.MAX_SAFE_INTEGER;

@@ -51,7 +51,7 @@ create table eddy.groups (
 
 create index pending_jobs on eddy.groups (target, job_id);
 
--- Earlier versions forgot the counter of a group after 30 days.
+-- In these versions, the counter of a group expired after 30 days.
 update eddy.seen set until = until + ${REMEMBER_GROUP_MS} where kind = 'group';
 `;
 

@@ -7,7 +7,7 @@ import { headerName } from "./groups.ts";
 export const SAME_ID = `(
     select j from eddy.with_id(_queue.n, _id) j
     union all
-    -- A lease of an earlier version has no hashes.
+    -- A stored lease may have no hashes.
     select j from eddy.jobs j where id = _id and place = any (array(
       select unnest(places) from eddy.leases
       where ${OPEN_LEASES} and (id_hashes is null or hashtext(_id) = any (id_hashes))
