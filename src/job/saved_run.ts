@@ -106,9 +106,9 @@ export type JournalEntry =
       | (Inheritance & {
           readonly type: "begin";
           readonly received?: readonly string[] | undefined;
-          /** The idempotency keys follow from it. Journals of 0.4.0 have none. */
+          /** The idempotency keys follow from it. A stored journal may have none. */
           readonly seed?: string | undefined;
-          /** Without a seed, this is `nextBody`. With one, see `workflow/keys.ts`. */
+          /** Without a seed, this is `nextBody`. With one, it means nothing. */
           readonly body?: string | undefined;
         })
       | ({ readonly type: "body" } & ParsedBody)

@@ -184,7 +184,7 @@ function cursorOf({ place, phase, id, heldUntil, searched, needed }: Stop): stri
   return [place, phase, id, heldUntil, searched, needed].join("~");
 }
 
-/** Returns undefined for the cursor of an earlier release. The stop then begins again. */
+/** Returns undefined for a cursor of another form. The stop then begins again. */
 function readCursor(cursor = ""): Stop | undefined {
   const [place = "", name, id = "", ...numbers] = cursor.split("~");
   const [heldUntil = 0, searched = 0, needed = 0] = numbers.map(Number);

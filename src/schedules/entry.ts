@@ -33,7 +33,7 @@ export interface ScheduleEntry
   readonly earlier?: (Pattern & { readonly until: number }) | undefined;
   /** True if it only keeps its position and its pause, in case it comes back. */
   readonly isRemoved?: true | undefined;
-  /** True if an earlier release stored it as a job. That job may still be in the queue. */
+  /** True if it was stored as a job. That job may still be in the queue. */
   readonly wasJob?: true | undefined;
   /** Set if it is on its way to another broker, or has arrived there. It enqueues nothing here. */
   readonly moved?: "leaving" | "left" | undefined;
@@ -106,8 +106,8 @@ export function deleted(entry: ScheduleEntry, now: number): ScheduleEntry | unde
 /**
  * Returns the job for one of a schedule's times. Its id keeps out a second job for that time.
  *
- * Only a schedule with a namesake marks its ids. Otherwise two releases that share a queue would give one
- * occurrence two ids.
+ * Only a schedule with a namesake marks its ids. Otherwise a worker of the previous release would give the
+ * same occurrence another id.
  */
 export function toDueJob(
   {

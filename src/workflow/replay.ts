@@ -457,7 +457,7 @@ export class Replay implements FunctionState {
 
   #lose(call: Call): void {
     if (this.losers.has(call)) return;
-    // A run that 0.4.0 has begun may rely on its finished losers.
+    // A journal without a seed may rely on its finished losers.
     const hasWork = this.#journal.seed !== undefined && (call.hasUndo || call.outcome?.left === "undos");
     if (!this.#open.delete(call) && !hasWork) return;
     this.losers.set(call, this.#position);

@@ -44,7 +44,7 @@ const MAX_UNCONFIRMED = 1_000_000;
 const MAX_WRITTEN_AT_ONCE = 3 * MAX_UNCONFIRMED;
 
 interface Fields extends Omit<Saved, "journal" | "output"> {
-  /** The size of the journal's pages. 0.4.0 did not store it. */
+  /** The size of the journal's pages. A stored run may have pages without it. */
   readonly pageBytes?: number | undefined;
 }
 

@@ -73,7 +73,7 @@ export class Answer {
       [this.usage, this.finishReason] = [sum(this.usage, reply.usage), reply.finishReason];
       if (reply.losses) conversation.lose?.(reply.losses);
       const round = new ToolRound(this.#run, this.#settings, conversation.prompt(0) ?? []);
-      // The journals of 0.4.0 wait for no message during an approval.
+      // After a stored reply without a `finishReason`, the run waits for no message during an approval.
       const isDone = await round.finish(calls, reply.finishReason && conversation.waiting);
       conversation.turn.push(
         ...withResults(

@@ -5,7 +5,7 @@
  */
 import type { ModelMessage } from "ai";
 
-/** A question and its answer. Turns that 0.4.0 has stored have no id. */
+/** A question and its answer. A stored turn may have no id. */
 export interface HistoryTurn {
   readonly id: string | undefined;
   readonly messages: ModelMessage[];

@@ -32,7 +32,7 @@ import type { ToolCall } from "./tool_call.ts";
 /** The longest `Retry-After` that a user is made to wait for. A longer one ends the answer. */
 const MAX_WAIT_MS = 600_000;
 
-/** Replies that 0.4.0 has stored have only the first two fields. */
+/** A stored reply may have only the first two fields. */
 export interface ModelReply {
   readonly messages: ModelMessage[];
   /** The tool calls that have no result yet. */

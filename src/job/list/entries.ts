@@ -107,7 +107,7 @@ function reversed(place: string): string {
 /** Returns the names of an entry's records, and of the pointers that it would have in these states. */
 export function recordNamesOf(entry: RunEntry, states: readonly Status[] = []): string[] {
   const others = states.map((state) => facetsOf({ state }) + entry.place);
-  // 0.4.0 had a facet for the step.
+  // A stored entry may have a pointer in a facet for its step.
   if (entry.step !== undefined) others.push(`list:step-${hashOf(entry.step)}:${entry.place}`);
   return [...new Set([...recordsOf(entry).map(({ name }) => name), ...others])];
 }

@@ -51,7 +51,7 @@ function partOf(stored: string, json: string | undefined): StreamPart {
   try {
     return { type: "value", value: JSON.parse(json) };
   } catch {
-    // An earlier release has stored the mark as text.
+    // A stored text may contain the mark unescaped.
     return { type: "text", text: stored };
   }
 }

@@ -21,7 +21,7 @@ export interface LastDrain {
 export type SlowQueues = readonly (readonly [name: string, abandoned: number])[];
 
 export interface DrainNote extends LastDrain {
-  /** Set if the time was used up. Notes of 0.7.0 lack it. */
+  /** Set if the time was used up. */
   readonly slow?: SlowQueues | undefined;
   /** The drain's queues. Left out if they are many, and the note then counts for all. */
   readonly queues?: readonly string[] | undefined;

@@ -354,7 +354,7 @@ export class Journal {
   #close(call: Call, entry: EntryOf<"close">): void {
     call.isClosed = true;
     call.closedAt = entry.at;
-    // 0.4.0 did not record when a call had lost.
+    // A journal without a seed does not say when a call has lost.
     call.lostAt = entry.lostAt ?? (this.seed || this.halt ? undefined : this.script.length);
     if (call.lostAt !== undefined) this.losers.add(call);
     if (entry.isAwaited) this.stopping.add(call);

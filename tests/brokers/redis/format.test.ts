@@ -18,7 +18,7 @@ test("a queue has the number, whether an open, an enqueue or a follow-up created
   await put(queue, "a");
   await settle(queue, await take(queue), ackInto("followed"));
   for (const name of [queue.name, "enqueued", "followed"]) {
-    expect(await onHash("HGET", name, "format")).toBe("3");
+    expect(await onHash("HGET", name, "format")).toBe("4");
   }
 });
 
@@ -29,7 +29,7 @@ test("a queue without a number gets one, and its keys keep their order", async (
   const held = await take(queue);
   await onHash("HDEL", queue.name, "format", "counted");
   expect(await take(queue)).toEqual([]);
-  expect(await onHash("HGET", queue.name, "format")).toBe("3");
+  expect(await onHash("HGET", queue.name, "format")).toBe("4");
   await settle(queue, held, ACK);
   expect(ids(await take(queue))).toEqual(["b"]);
 });
@@ -52,6 +52,6 @@ test("a newer format is refused, also by open handles and for follow-ups, and no
   }
   await onHash("HSET", queue.name, "format", "1");
   expect(ids(await take(queue))).toEqual(["a"]);
-  expect(await onHash("HGET", queue.name, "format")).toBe("3");
+  expect(await onHash("HGET", queue.name, "format")).toBe("4");
   expect(await other.sizes?.()).toMatchObject({ held: 1, dead: 0 });
 });

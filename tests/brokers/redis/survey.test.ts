@@ -126,13 +126,12 @@ test("a queue is unknown after a change of its rules or its main record, and aft
 
 test("a delayed job of a producer that leaves the outlook in place shows at once, or when that expires", async () => {
   const { first, kinds } = await setUp([{}, {}]);
-  await redis.server.command("HDEL", "eddy:{q0}:queue", "format", "counted");
   await first.enqueue(uuid(), [job({ delayMs: 86_400_000 })]);
   expect(await kinds()).toEqual(["idle", "idle"]);
   for (const name of ["q0", "q1"])
     await redis.server.command("ZADD", `eddy:{${name}}:delayed`, String(Date.now()), "job");
   expect((await kinds())[1]).toBe("busy");
-  await passRedisTime(redis.server, OUTLOOK_MS.upgraded);
+  await passRedisTime(redis.server, OUTLOOK_MS);
   expect(await kinds()).toEqual(["busy", "busy"]);
 });
 

@@ -9,11 +9,10 @@ import type { ObjectNamespace } from "../../../cloudflare/types.ts";
 import type { Settings } from "../../options/options.ts";
 import { drainsOf } from "../host.ts";
 
-/** Release 0.7.0 neither sends nor reads this. */
 export interface Poke {
   /** The queues that may have new work. Default: all of the app. */
   readonly queues?: readonly string[];
-  /** Set if that is one queue, which has just got a job without a delay. Release 0.8.0 ignores it. */
+  /** Set if that is one queue, which has just got a job without a delay. */
   readonly readyQueue?: string | undefined;
   /** The queues whose objects the caller pokes itself. */
   readonly except?: readonly string[];

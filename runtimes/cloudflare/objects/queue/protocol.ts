@@ -20,7 +20,7 @@ export const OBJECT_VERBS: readonly QueueMethod[] = QUEUE_METHODS.filter((method
 
 export type ObjectVerb = QueueMethod;
 
-/** The names under which Workers of 0.11.0 send some verbs. They still call during a deploy. */
+/** The names under which Workers of the previous release send some verbs. They call during a deploy. */
 export const NEWER_VERBS = {
   commit: "exchange",
   unseenSignals: "exchange",
@@ -51,7 +51,7 @@ interface ObjectFailure {
   readonly kind: "refused" | "failed" | "range";
   readonly verb: string;
   readonly message: string;
-  /** See `BrokerError`. An object of an earlier release leaves it out. */
+  /** See `BrokerError`. */
   readonly unchanged?: boolean;
 }
 
