@@ -21,7 +21,6 @@ import type { AsyncContext } from "../../src/platform.ts";
 import { searchedStates } from "../../src/producer/bulk.ts";
 import type { RunQuery } from "../../src/producer/run_queries.ts";
 import { managing, type ScheduleMethods } from "../../src/schedules/managing.ts";
-import { inMilliseconds } from "../../src/util/duration.ts";
 import { isRecord, options, validate } from "../../src/util/validate.ts";
 import { BUDGET_LIMITS, checkedBudget, chosenQueues, QUEUE_NAMES } from "../../src/worker/drain/options.ts";
 import { harmless } from "../platform/cloudflare/console_log.ts";
@@ -103,7 +102,7 @@ export interface JobsParts<Own extends Host> {
 }
 
 const BACKGROUND = options({
-  maxMs: BUDGET_LIMITS.maxMs,
+  maxTime: BUDGET_LIMITS.maxTime,
   budget: v.optional(v.unknown()),
   queues: QUEUE_NAMES,
 });
@@ -221,15 +220,14 @@ export function jobsOn<Own extends Host>(
       },
       drainInBackground(options = {}) {
         const purpose = "to drain in the background";
-        const timed = inMilliseconds(options, { maxTime: "maxMs" }, purpose);
-        const { maxMs, queues } = validate(BACKGROUND, timed, purpose);
+        const { maxTime, queues } = validate(BACKGROUND, options, purpose);
         const budget = checkedBudget(options.budget, purpose);
         const { log = consoleLog } = worker();
         chosenQueues(worker(), queues);
         const report = (error: unknown) =>
           log("error", "Could not drain. The jobs wait for the next drain", { error: describeThrown(error) });
         const draining = own().drainInBackground({
-          budget: { ...budget, maxMs: budget.maxMs ?? maxMs },
+          budget: { ...budget, maxTime: budget.maxTime ?? maxTime },
           queues,
         });
         own().waitUntil(wakes.after(draining).catch(report));

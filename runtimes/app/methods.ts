@@ -67,7 +67,7 @@ export const METHODS: { readonly [Name in MethodName]: Method<Name> } = {
     copy: (queue, body, options) => [queue, new EncodedBody(queue, body), copy(options)],
     eachJob: (change, queue, body, options) => [queue, body, change(options, queue)],
     enqueues: (_, __, options) => [options],
-    addedReadyJob: ({ duplicate }, _, __, options) => !duplicate && !options?.delay && !options?.delayMs,
+    addedReadyJob: ({ duplicate }, _, __, options) => !duplicate && !options?.delay,
   },
   enqueueMany: {
     ...WRITES,

@@ -53,32 +53,16 @@ export interface EnqueueOptions {
    * now.
    */
   readonly delay?: Duration | Date | undefined;
-  /** With `unique: "latest"`, the longest that newer jobs may put off the first one. */
+  /**
+   * With `unique: "latest"` and a delay, the longest that newer jobs may put off the first one. It costs one
+   * more request. Not for `job.enqueue`.
+   */
   readonly maxDelay?: Duration | undefined;
-  /** Drops the job, or its retry, if it has not started this long after the enqueue. */
+  /**
+   * Drops the job, or its retry, if it has not started this long after the enqueue. The worker's clock
+   * decides, so leave room for clocks that differ.
+   */
   readonly expires?: Duration | undefined;
-  /**
-   * How long the job waits before it can run, in milliseconds. Default 0.
-   *
-   * @deprecated Use `delay`.
-   */
-  readonly delayMs?: number | undefined;
-  /**
-   * With `unique: "latest"` and a delay: the job is ready at most this long after the first of the enqueues
-   * that replace each other, in milliseconds. Costs one more request. Not for `job.enqueue`. By default
-   * unlimited.
-   *
-   * @deprecated Use `maxDelay`.
-   */
-  readonly maxDelayMs?: number | undefined;
-  /**
-   * After this time the job is of no use, in milliseconds from now. If it has not started by then, it is
-   * dropped and reported. The worker's clock decides, so leave room for clocks that differ. By default it
-   * never expires.
-   *
-   * @deprecated Use `expires`.
-   */
-  readonly expiresMs?: number | undefined;
   /** Default `"normal"`. It does not let a job pass the earlier jobs of its own `key`. */
   readonly priority?: Priority | undefined;
   /** Travel with the job. Lower-case names, printable ASCII values. */

@@ -5,7 +5,7 @@
  */
 
 import type { Duration } from "../util/duration.ts";
-import type { BackoffFunction, BackoffFunctionInput, BackoffInput } from "./backoff_options.ts";
+import type { BackoffFunction, BackoffOptions } from "./backoff_options.ts";
 import type { EnqueueOptions } from "./enqueue_options.ts";
 
 /** Gives a step attempts of its own, which do not count as the job's. */
@@ -13,7 +13,7 @@ export interface StepOptions {
   /** How often the step runs before its error is thrown. Default: the queue's `maxAttempts`. */
   readonly maxAttempts?: number | undefined;
   /** The delay before its next attempt. Default: the queue's `backoff`. */
-  readonly backoff?: BackoffInput | BackoffFunction | BackoffFunctionInput | undefined;
+  readonly backoff?: BackoffOptions | BackoffFunction | undefined;
 }
 
 export interface WaitOptions {
@@ -21,9 +21,7 @@ export interface WaitOptions {
   readonly timeout?: Duration | Date | undefined;
 }
 
-export interface InvokeOptions
-  extends WaitOptions,
-    Omit<EnqueueOptions, "id" | "unique" | "maxDelay" | "maxDelayMs"> {}
+export interface InvokeOptions extends WaitOptions, Omit<EnqueueOptions, "id" | "unique" | "maxDelay"> {}
 
 /**
  * The name of a signal or a message, with the type of its value for both the sender and the run.

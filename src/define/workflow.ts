@@ -5,19 +5,15 @@
  */
 import * as v from "valibot";
 import { InvalidOptionError } from "../errors.ts";
-import { type Duration, durationMs } from "../util/duration.ts";
+import { type Duration, duration, durationMs } from "../util/duration.ts";
 import { callable, flag, invalid, isRecord, options, validate, validateValue } from "../util/validate.ts";
 import { DEFAULT_RETRIES } from "./backoff_options.ts";
 import type { QueueName } from "./enqueue_options.ts";
-import type { HandlerOptionsInput } from "./handler_durations.ts";
 import { type HandlerOptions, type RetrySettings, resolveStepOptions } from "./options.ts";
 import type { Run, RunStepOptions } from "./run.ts";
 
 export interface WorkflowOptions
-  extends Omit<
-    HandlerOptionsInput,
-    "renew" | "timeoutMs" | "maxAttempts" | "backoff" | "timeout" | "keepDone"
-  > {
+  extends Omit<HandlerOptions, "maxAttempts" | "backoff" | "timeout" | "keepDone"> {
   /** The number of runs that a worker executes at the same time. Waiting runs do not count. Default 10. */
   readonly concurrency?: number;
   /** The attempts of each step. Default 16. */
@@ -35,7 +31,7 @@ export interface WorkflowOptions
    */
   readonly allowReads?: boolean;
   /** Which runs keep their record and their id after they have ended. Default 7 days, and 100,000 runs. */
-  readonly keepDone?: HandlerOptionsInput["keepDone"];
+  readonly keepDone?: HandlerOptions["keepDone"];
 }
 
 export interface StepSettings extends RetrySettings {
@@ -69,7 +65,7 @@ const ANY = v.optional(v.unknown());
 const STEP = options({
   maxAttempts: ANY,
   backoff: ANY,
-  timeout: ANY,
+  timeout: v.optional(duration(1)),
   undo: v.optional(callable()),
   hidden: v.optional(flag),
 });
@@ -79,7 +75,7 @@ export function resolveWorkflow(
   queue: QueueName,
   fn: unknown,
   given: WorkflowOptions,
-): { readonly workflow: Workflow; readonly options: HandlerOptionsInput } {
+): { readonly workflow: Workflow; readonly options: HandlerOptions } {
   const purpose = `for queue ${queue.name}`;
   const checked = validateValue("workflow", callable<Workflow["fn"]>(), fn, purpose);
   if (!isRecord(given)) throw invalid("options", given, purpose, "expected an object");
@@ -93,8 +89,6 @@ export function resolveWorkflow(
     concurrency = 10,
     ...rest
   } = given;
-  if ("timeoutMs" in rest)
-    throw invalid("timeoutMs", rest.timeoutMs, purpose, "use timeout for each step, or deadline for a run");
   const workflow = {
     fn: checked,
     steps: resolveStep({ maxAttempts, backoff, timeout }, DEFAULT_STEPS, purpose),
@@ -102,7 +96,7 @@ export function resolveWorkflow(
     allowsReads: validateValue("allowReads", flag, allowReads, purpose),
   };
   const kept = isRecord(keepDone)
-    ? { most: 100_000, ...(keepDone.for === undefined && { forMs: WEEK_MS }), ...keepDone }
+    ? { most: 100_000, ...keepDone, ...(keepDone.for === undefined && { for: WEEK_MS }) }
     : keepDone;
   // One more delivery lets the engine name the work that such a run leaves.
   return { workflow, options: { ...rest, concurrency, maxAttempts: MAX_CRASHES + 1, keepDone: kept } };
@@ -114,7 +108,7 @@ export function assertWindowHasEffect(
   { keepDone }: Pick<HandlerOptions, "keepDone">,
   purpose: string,
 ): void {
-  if (windowMs < (keepDone?.forMs ?? 0))
+  if (windowMs < durationMs("keepDone.for", keepDone?.for ?? 0, purpose))
     throw new InvalidOptionError(
       `The dedupeWindow ${purpose} would have no effect, because a run keeps its id for as long as keepDone keeps the run, by default 7 days. Remove dedupeWindow, or give the workflow keepDone: { for } with the same time`,
     );
@@ -123,12 +117,9 @@ export function assertWindowHasEffect(
 /** Checks a step's options, and fills in those of its workflow. */
 export function resolveStep(given: unknown, defaults: StepSettings, purpose: string): StepSettings {
   const { maxAttempts, backoff, timeout, hidden } = validate(STEP, given, purpose);
-  const timeoutMs =
-    timeout === undefined ? defaults.timeoutMs : durationMs("timeout", timeout as Duration, purpose);
-  if (timeoutMs === 0) throw invalid("timeout", timeout, purpose, "expected at least a millisecond");
   return {
     ...resolveStepOptions({ maxAttempts, backoff }, defaults, purpose),
-    timeoutMs,
+    timeoutMs: timeout ?? defaults.timeoutMs,
     isHidden: hidden || undefined,
   };
 }

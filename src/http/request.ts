@@ -31,9 +31,9 @@ import {
 import { JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
 import type { LogSink } from "../log.ts";
 import { ID_TAKEN_REASON } from "../producer/taken_ids.ts";
-import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { queryOf } from "../util/query.ts";
-import { isPlain, options, validate, wholeText } from "../util/validate.ts";
+import { isPlain, options, validate } from "../util/validate.ts";
+import { timedTextOptions } from "./times.ts";
 
 /** An error that is the answer to a request. */
 export class Refusal extends Error {
@@ -155,32 +155,6 @@ function checked<S extends v.GenericSchema>(schema: S, input: unknown): v.InferO
   }
 }
 
-/** Returns a schema of JSON options that also takes these durations. */
-export function withDurations<S extends v.GenericSchema>(
-  schema: S,
-  names: DurationNames,
-): v.GenericSchema<unknown, v.InferOutput<S>> {
-  return v.pipe(
-    v.unknown(),
-    v.transform((given) => inMilliseconds(given, names, "", () => "")),
-    schema,
-  );
-}
-
-/** Like {@linkcode withDurations}, for parameters and headers, whose numbers are texts. */
-export function withTextDurations<S extends v.GenericSchema>(
-  schema: S,
-  names: DurationNames,
-): v.GenericSchema<unknown, v.InferOutput<S>> {
-  // In place, so that an error still names the duration.
-  const asTexts = (given: unknown): unknown => {
-    for (const [name, value] of Object.entries(given as object))
-      Reflect.set(given as object, name, String(value));
-    return given;
-  };
-  return withDurations(v.pipe(v.unknown(), v.transform(asTexts), schema), names);
-}
-
 /** Returns the query's parameters. */
 export function parametersOf<S extends v.GenericSchema>(c: Context, schema: S): v.InferOutput<S> {
   const given = [...queryOf(c.req)];
@@ -202,11 +176,11 @@ export function assertNoParameters(c: Context, instead = "Leave it out"): void {
 
 const HEADER_PREFIX = "eddy-header-";
 const TAGS_HELP = "percent-encoded texts, with commas between them";
-export const JOB_HEADERS = options({
+export const JOB_HEADERS = timedTextOptions({
   "eddy-id": JOB_OPTIONS.id,
-  "eddy-delay-ms": v.optional(wholeText(0, undefined, "whole milliseconds")),
-  "eddy-max-delay-ms": v.optional(wholeText(1, undefined, "whole milliseconds")),
-  "eddy-expires-ms": v.optional(wholeText(1, undefined, "whole milliseconds")),
+  "eddy-delay": JOB_OPTIONS.delay,
+  "eddy-max-delay": JOB_OPTIONS.maxDelay,
+  "eddy-expires": JOB_OPTIONS.expires,
   "eddy-priority": JOB_OPTIONS.priority,
   "eddy-key": JOB_OPTIONS.key,
   "eddy-unique": JOB_OPTIONS.unique,
@@ -214,16 +188,8 @@ export const JOB_HEADERS = options({
 });
 const JOB_HEADERS_AS_SENT = v.pipe(
   v.record(v.string(), v.string()),
-  // A negative delay means now, as in every enqueue.
-  v.transform((headers) =>
-    /^-\d+$/.test(headers["eddy-delay-ms"] ?? "") ? { ...headers, "eddy-delay-ms": "0" } : headers,
-  ),
-  v.transform((headers): unknown => withDecodedIds(headers)),
-  withTextDurations(JOB_HEADERS, {
-    "eddy-delay": "eddy-delay-ms",
-    "eddy-max-delay": "eddy-max-delay-ms",
-    "eddy-expires": "eddy-expires-ms",
-  }),
+  v.transform((headers): v.InferInput<typeof JOB_HEADERS> => withDecodedIds(headers)),
+  JOB_HEADERS,
 );
 const OWN_HEADERS = v.record(
   v.custom<string>((name) => {
@@ -255,9 +221,9 @@ export function jobOptionsOf(headers: Headers): EnqueueOptions {
   }
   return {
     id,
-    delayMs: given["eddy-delay-ms"],
-    maxDelayMs: given["eddy-max-delay-ms"],
-    expiresMs: given["eddy-expires-ms"],
+    delay: given["eddy-delay"],
+    maxDelay: given["eddy-max-delay"],
+    expires: given["eddy-expires"],
     priority: given["eddy-priority"],
     key: given["eddy-key"],
     unique,

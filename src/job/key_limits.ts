@@ -3,12 +3,17 @@
  *
  * @module
  */
-import { type Broker, type BrokerQueue, type LimitedKey, MAX_LIMITED_KEYS, offers } from "../broker.ts";
-import { KEY_LIMIT_DURATIONS, type KeyLimitOptions } from "../define/handler_durations.ts";
-import { KEY_LIMIT } from "../define/options.ts";
+import {
+  type Broker,
+  type BrokerQueue,
+  type KeyLimit,
+  type LimitedKey,
+  MAX_LIMITED_KEYS,
+  offers,
+} from "../broker.ts";
+import { type KeyLimitOptions, limitSchemas } from "../define/limits.ts";
 import { notSupported, TooLargeError } from "../errors.ts";
 import { shownId, storedId } from "../names.ts";
-import { inMilliseconds } from "../util/duration.ts";
 import { options, validate, validateValue } from "../util/validate.ts";
 import { ID } from "./enqueue/new_jobs.ts";
 
@@ -17,19 +22,26 @@ interface LimitTarget {
   readonly queue: BrokerQueue;
 }
 
-const LIMIT = options(KEY_LIMIT);
+const LIMIT = options(limitSchemas().keyFields);
 const FEATURE = "limits for single keys";
 
+/** Checks the options of `jobs.limitKey`, and stores that limit. */
+export function limitKey(target: LimitTarget, key: string, given: KeyLimitOptions = {}): Promise<void> {
+  return storeKeyLimit(target, key, validate(LIMIT, given, purposeOf(target.queue)));
+}
+
+function purposeOf(queue: BrokerQueue): string {
+  return `to limit a key of queue ${queue.name}`;
+}
+
 /** Replaces the limit of a key. Without `running` and `rate`, it removes the limit. */
-export async function limitKey(
+export async function storeKeyLimit(
   { broker, queue }: LimitTarget,
   key: string,
-  given: KeyLimitOptions = {},
+  limit: KeyLimit,
 ): Promise<void> {
   if (!offers(queue, "limitKey")) throw notSupported(broker, FEATURE);
-  const purpose = `to limit a key of queue ${queue.name}`;
-  const stored = storedId(validateValue("key", ID, key, purpose));
-  const limit = validate(LIMIT, inMilliseconds(given, KEY_LIMIT_DURATIONS, purpose), purpose);
+  const stored = storedId(validateValue("key", ID, key, purposeOf(queue)));
   if (await queue.limitKey(stored, (limit.running ?? limit.rate) === undefined ? undefined : limit)) return;
   throw new TooLargeError(
     `Queue ${queue.name} already has ${MAX_LIMITED_KEYS} keys with a limit of their own. Remove some, or change limits.perKey`,

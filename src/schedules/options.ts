@@ -7,8 +7,7 @@ import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
 import type { MissedRuns, Pattern } from "../define/schedule.ts";
 
 /** Options of a schedule, and of the jobs that it enqueues. */
-export interface ScheduleOptions
-  extends Pick<EnqueueOptions, "priority" | "key" | "headers" | "expires" | "expiresMs"> {
+export interface ScheduleOptions extends Pick<EnqueueOptions, "priority" | "key" | "headers" | "expires"> {
   /**
    * Decides about runs that were due more than a minute ago, because no worker was there:
    *

@@ -58,50 +58,11 @@ function errorOf(
 ): InvalidOptionError {
   // A misspelt option comes first: it explains why another one is missing.
   const issue = issues.find(({ expected }) => expected === "never") ?? issues[0];
-  const fields = (issue.path ?? []).map(({ input, key }) => asGiven(input, String(key)));
-  const keys = fields.map(([key]) => (isPlain(key) ? key : "…"));
+  const keys = (issue.path ?? []).map(({ key }) => (isPlain(String(key)) ? String(key) : "…"));
   const name = [root, ...keys].filter((part) => part !== "").join(".") || "options";
-  const last = issue.path?.at(-1);
-  const duration = GIVEN_DURATIONS.get(last?.input as object)?.[String(last?.key)];
   return issue.expected === "never"
     ? unknownOption(name, purpose, issue.message)
-    : invalid(name, duration?.[1] ?? issue.input, purpose, `expected ${issue.message}`, show);
-}
-
-/** An option's name and value, as the user wrote them. */
-export type GivenOption = readonly [name: string, value: unknown];
-
-/** The durations that `inMilliseconds` has replaced, by the options that it returned and their fields. */
-export const GIVEN_DURATIONS: WeakMap<object, Readonly<Record<string, GivenOption>>> = new WeakMap();
-
-/** Returns a field of options for a message: `delay` and `"5s"`, if that has become its `delayMs`. */
-export function asGiven(options: unknown, field: string): GivenOption {
-  const value: unknown = Object(options)[field];
-  const name = value === undefined ? currentName(field, Object.keys(Object(options))) : field;
-  return GIVEN_DURATIONS.get(options as object)?.[field] ?? [name, value];
-}
-
-/**
- * The deprecated options and headers in milliseconds. Each has a duration of the same name, without its unit.
- */
-const IN_MILLISECONDS =
-  /^(delay|maxDelay|expires|timeout|lease|grace|dedupeWindow|wait|maxWait|keep|for|per|base|max)Ms$|^(eddy-.+)-ms$/;
-
-/** Returns the name that messages teach for a field, which stands beside these others. */
-function currentName(field: string, others: readonly string[]): string {
-  // A backoff has `max`, and a drain has `maxTime`.
-  if (field === "maxMs" && !others.includes("baseMs")) return "maxTime";
-  return field.replace(IN_MILLISECONDS, "$1$2");
-}
-
-function currentNames(fields: readonly string[]): string[] {
-  return [...new Set(fields.map((field) => currentName(field, fields)))];
-}
-
-/** Like {@linkcode didYouMean}, for the fields of options. It never suggests a deprecated one. */
-function didYouMeanField(name: string, fields: readonly string[]): string {
-  const meant = nearest(name, fields);
-  return didYouMean(meant === undefined ? name : currentName(meant, fields), currentNames(fields));
+    : invalid(name, issue.input, purpose, `expected ${issue.message}`, show);
 }
 
 function unknownOption(name: string, purpose: string, hint: string): InvalidOptionError {
@@ -137,7 +98,7 @@ export function options<const Entries extends v.ObjectEntries>(
 ): v.GenericSchema<Fields<Entries>, v.InferOutput<v.StrictObjectSchema<Entries, undefined>>> {
   const names = Object.keys(entries);
   const fields = v.strictObject(entries, ({ expected, input, path }) => {
-    if (expected === "never") return didYouMeanField(String(input), names);
+    if (expected === "never") return didYouMean(String(input), names);
     const key = path?.[0]?.key;
     if (key === undefined) return "an object";
     return String((entries[String(key)] as { message?: unknown }).message ?? "a value, such as null");
@@ -146,7 +107,7 @@ export function options<const Entries extends v.ObjectEntries>(
 }
 
 function anObjectOf(fields: readonly string[]): string {
-  return `an object of ${currentNames(fields).join(", ")}`;
+  return `an object of ${fields.join(", ")}`;
 }
 
 /** A schema for a whole number in a range. */
@@ -220,7 +181,8 @@ export const SIGNAL = having<AbortSignal>("addEventListener", "the signal of an 
 const ELSEWHERE: Readonly<Record<string, string>> = {
   retries: "maxAttempts",
   attempts: "maxAttempts",
-  visibilityTimeout: "leaseMs",
+  visibilityTimeout: "lease",
+  maxMs: "maxTime",
   jobId: "id",
   run: "worker",
   start: "worker",
@@ -337,9 +299,5 @@ export function assertKnownFields(
   const unknown = Object.keys(value).find((name) => !known.has(name));
   if (unknown === undefined) return;
   const name = isPlain(unknown) ? unknown : "…";
-  throw unknownOption(
-    group === "" ? name : `${group}.${name}`,
-    `to ${what}`,
-    didYouMeanField(unknown, names),
-  );
+  throw unknownOption(group === "" ? name : `${group}.${name}`, `to ${what}`, didYouMean(unknown, names));
 }

@@ -13,7 +13,7 @@ import {
 } from "../broker.ts";
 import { describeNotUndone, type FailedJob, type NotUndone } from "../define/failed_job.ts";
 import { namedError } from "../define/on_error.ts";
-import type { KeepDoneOptions } from "../define/options.ts";
+import type { ResolvedKeepDone } from "../define/options.ts";
 import { lostResult, MAX_RESULT_LENGTH } from "../define/result.ts";
 import { encodeValue } from "../define/values.ts";
 import { cutErrorText, type JobFailure } from "../errors.ts";
@@ -297,7 +297,7 @@ function acked(
   member: "done" | "cancelled",
   result?: string,
 ): Verdict {
-  const keep = context.options.keepDone as Required<KeepDoneOptions>;
+  const keep = context.options.keepDone as ResolvedKeepDone;
   // The broker drops the job's signals, so its unread messages move to its record.
   const unread = unreadIn(journal, withEarly(text.fields, signals));
   if (unread.length > 0) {

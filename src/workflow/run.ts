@@ -31,9 +31,7 @@ const INVOKE_FIELDS: ReadonlySet<string> = new Set<keyof RunInvokeOptions>([
   "priority",
   "headers",
   "delay",
-  "delayMs",
   "expires",
-  "expiresMs",
 ]);
 /** The latest time that a `Date` can hold. */
 const LATEST = 8.64e15;

@@ -30,7 +30,7 @@ import { changeSaved, readSaved } from "../job/saved.ts";
 import { EncodedValue, MAX_SIGNAL_LENGTH, signalUnlessOver, storedName } from "../job/waits/signal.ts";
 import type { Platform } from "../platform.ts";
 import { sleep, withDeadline } from "../util/async.ts";
-import { type Duration, durationMs } from "../util/duration.ts";
+import { type Duration, duration } from "../util/duration.ts";
 import { flag, isRecord, options, validate, validateValue } from "../util/validate.ts";
 import { entriesOf } from "./journal/details.ts";
 import {
@@ -96,7 +96,7 @@ const SEND = options({
       "an object with the run's body, and without an id",
     ),
   ),
-  keep: v.optional(v.unknown()),
+  keep: v.optional(duration(0)),
 });
 
 /** How often to look for a run that another sender is starting, and the pause between looks. */
@@ -104,7 +104,7 @@ const APPEARS = { tries: 5, pauseMs: 100 } as const;
 /** With `again`, other senders' runs may also begin and end between two looks. */
 const MAX_AGAIN_TRIES = 30;
 
-const TIMINGS = ["delay", "delayMs", "expires", "expiresMs"] as const;
+const TIMINGS = ["delay", "expires"] as const;
 /** Each message with `again` carries that body in the inbox. */
 const MAX_NEXT_BODY_LENGTH = 16_000;
 const RESERVE = MOST_SIGNALS_LENGTH - MAX_INBOX_LENGTH;
@@ -127,10 +127,9 @@ export async function sendMessage(
   const purpose = "for a message";
   const stored = storedName("id", id, purpose);
   storedName("name", name, purpose);
-  const { id: messageId = platform.randomId(), start, keep } = validate(SEND, given, purpose);
-  const keepMs = keep === undefined ? undefined : durationMs("keep", keep as Duration, purpose);
+  const { id: messageId = platform.randomId(), start, keep: keepMs } = validate(SEND, given, purpose);
   const what = `Cannot send message "${name}" to run ${id}`;
-  if (start !== undefined && keep !== undefined)
+  if (start !== undefined && keepMs !== undefined)
     throw new InvalidOptionError(`${what}: start and keep exclude each other. Leave one out`);
   if (to.isWorkflow === false)
     throw new NotSupportedError(`${what}: queue ${to.name} has a plain handler. Use a workflow, or a signal`);

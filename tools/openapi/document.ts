@@ -11,6 +11,7 @@ import {
 } from "@valibot/to-json-schema";
 import type * as v from "valibot";
 import { VERSION } from "../../runtimes/cli/version.ts";
+import { MILLISECOND_NAMES } from "../../src/http/times.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
 import {
   COMMON_ERRORS,
@@ -57,10 +58,10 @@ const CONVERSION: ConversionConfig = {
   target: "draft-2020-12",
   // Numbers in a query are checked as texts first. The document says which numbers are allowed.
   typeMode: "output",
-  // JSON Schema has nothing for checks by a function.
-  ignoreActions: ["check"],
+  // JSON Schema has nothing for checks and changes by a function.
+  ignoreActions: ["check", "transform"],
   overrideRef: ({ referenceId }) => `#/components/schemas/${referenceId}`,
-  overrideSchema: ({ jsonSchema }) => withPastDelays(withoutTexts(jsonSchema)),
+  overrideSchema: ({ jsonSchema }) => withPastDelays(withMillisecondNames(withoutTexts(jsonSchema))),
 };
 
 /** Descriptions of responses that are no error. */
@@ -226,6 +227,19 @@ function withoutTexts(schema: JsonSchema): JsonSchema {
   const typed: JsonSchema = schema.enum?.join() === "true,false" ? { type: "boolean" } : schema;
   const isText = typed.type === "string" || typeof typed.default !== "string";
   return isText ? typed : { ...typed, default: JSON.parse(typed.default as string) };
+}
+
+/** A duration is described by its twin in milliseconds, whose range JSON Schema can state. */
+function withMillisecondNames(schema: JsonSchema): JsonSchema {
+  const { properties, required } = schema;
+  if (properties === undefined) return schema;
+  const nameOf = (name: string): string => MILLISECOND_NAMES.get(name) ?? name;
+  const renamed = Object.entries(properties).map(([name, property]) => [nameOf(name), property]);
+  return {
+    ...schema,
+    properties: Object.fromEntries(renamed),
+    ...(required && { required: required.map(nameOf) }),
+  };
 }
 
 /** The app turns a negative delay into 0 before it checks the options. */

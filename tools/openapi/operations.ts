@@ -9,7 +9,6 @@
 
 import * as v from "valibot";
 import { QUEUE_NAME } from "../../src/broker.ts";
-import { LIMITS } from "../../src/define/options.ts";
 import { SHARD_PATTERN } from "../../src/http/monitoring/metrics.ts";
 import { JOB_HEADERS } from "../../src/http/request.ts";
 import { BATCH_OPTIONS } from "../../src/http/routes/batch.ts";
@@ -23,6 +22,7 @@ import { MOVE_OPTIONS } from "../../src/http/routes/move.ts";
 import {
   CLEAR_OPTIONS,
   KEY_LIMIT_OPTIONS,
+  LIMITS_OPTIONS,
   PAUSE_OPTIONS,
   PEEK_PARAMETERS,
   QUEUES_PARAMETERS,
@@ -413,7 +413,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Queues",
     summary: "Replaces the queue's limits, until a worker starts and applies the limits in your code",
     description: "`{}` removes all limits. A rate's `per` takes a duration such as `10s`.",
-    options: LIMITS,
+    options: LIMITS_OPTIONS,
     responses: { 200: response.LIMITED },
     errors: ["not-supported"],
   },

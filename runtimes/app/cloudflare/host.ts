@@ -8,6 +8,7 @@ import { env as bindings, waitUntil } from "cloudflare:workers";
 import { redirectWarnings, type Warn } from "../../../adapters/kit/warnings.ts";
 import type { Broker } from "../../../src/broker.ts";
 import { NotSupportedError } from "../../../src/errors.ts";
+import type { DrainFunction } from "../../../src/partitions/drains.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
@@ -18,7 +19,7 @@ import { onlyBindings } from "../../platform/cloudflare/env_context.ts";
 import { workersLimits } from "../../platform/cloudflare/limits.ts";
 import { asBrokerCall } from "../../platform/cloudflare/request_meter.ts";
 import { AsyncResource } from "../../platform/shared/async_context.ts";
-import { DRAIN_MS, type DrainOptions, type Host } from "../host.ts";
+import { DRAIN_MS, type Host, type HostDrainOptions } from "../host.ts";
 import type { Settings, Variables } from "../options/options.ts";
 import { objectPrefix, variablesIn } from "../options/partitions.ts";
 import { brokerWarnings } from "../warnings/broker.ts";
@@ -70,11 +71,11 @@ export function workersHost(
     return asBrokerCall(() => invocations.withBroker(env, platform, (broker) => work({ broker, platform })));
   };
   const drainNow = (
-    given: DrainOptions = {},
-    via = hostedDrain,
+    given: HostDrainOptions = {},
+    via: DrainFunction = hostedDrain,
     isBackground = false,
   ): Promise<DrainReport> => {
-    const budget = { ...settings.budget, ...given.budget, maxMs: given.budget?.maxMs ?? DRAIN_MS };
+    const budget = { ...settings.budget, ...given.budget, maxTime: given.budget?.maxTime ?? DRAIN_MS };
     return withPorts(async (ports) => {
       const worker = definition(env);
       const drain = (): ReturnType<typeof via> =>
@@ -123,8 +124,8 @@ export function workersHost(
       // The objects run their jobs themselves.
       if (namespaceOf(settings) !== undefined) return;
       const share = Math.floor(workersLimits(plan, "request").requests * BACKGROUND_SHARE);
-      const { maxMs = BACKGROUND_MS, maxRequests = share } = budget;
-      await drainNow({ budget: { ...budget, maxMs, maxRequests }, queues }, via, true);
+      const { maxTime = BACKGROUND_MS, maxRequests = share } = budget;
+      await drainNow({ budget: { ...budget, maxTime, maxRequests }, queues }, via, true);
     },
     async scheduled(event, via = hostedDrain) {
       const platform = invocations.platform(ctx, "cron");

@@ -10,10 +10,11 @@ import { type DrainFunction, drainPartitions } from "../../../src/partitions/dra
 import type { PartitionList } from "../../../src/partitions/list.ts";
 import { type Verify, verifier } from "../../../src/partitions/list_check.ts";
 import { startWorkers } from "../../../src/partitions/workers.ts";
-import type { BudgetOptions, DrainReport } from "../../../src/worker/drain/drain.ts";
+import type { DrainReport } from "../../../src/worker/drain/drain.ts";
+import type { CheckedBudget } from "../../../src/worker/drain/options.ts";
 import { harmless } from "../../platform/cloudflare/console_log.ts";
 import { consoleLog } from "../../platform/shared/console_log.ts";
-import type { DrainOptions, Host, StartOptions } from "../host.ts";
+import type { Host, HostDrainOptions, StartOptions } from "../host.ts";
 import type { Settings } from "../options/options.ts";
 import type { Partitions } from "../options/partitions.ts";
 
@@ -66,7 +67,7 @@ export function partitionedHost<Own extends Host>(
     names: readonly string[],
   ): Pick<Host, "drain" | "drainInBackground" | "scheduled" | "start"> => {
     const drainEach = async (
-      budget: BudgetOptions | undefined,
+      budget: CheckedBudget | undefined,
       run: (host: Host, via: DrainFunction) => Promise<unknown>,
       isBackground = false,
     ): Promise<DrainReport> => {
@@ -80,7 +81,7 @@ export function partitionedHost<Own extends Host>(
       return report;
     };
     return {
-      drain: (options: DrainOptions = {}) =>
+      drain: (options: HostDrainOptions = {}) =>
         drainEach(options.budget, (host, via) => host.drain(options, via)),
       async drainInBackground(options) {
         await drainEach(options.budget, (host, via) => host.drainInBackground(options, via), true);

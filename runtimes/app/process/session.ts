@@ -9,16 +9,12 @@ import { EnqueueError, isEddyError } from "../../../src/errors.ts";
 import type { DrainFunction } from "../../../src/partitions/drains.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { Producer } from "../../../src/producer/producer.ts";
-import {
-  type BudgetOptions,
-  type DrainReport,
-  type HostOptions,
-  hostedDrain,
-} from "../../../src/worker/drain/drain.ts";
+import { type DrainReport, type HostOptions, hostedDrain } from "../../../src/worker/drain/drain.ts";
+import type { CheckedBudget } from "../../../src/worker/drain/options.ts";
 import { launchWorker, type RunningWorker } from "../../../src/worker/worker.ts";
 import { withQuickStop } from "../../deno/deploy.ts";
 import { hostVariable } from "../../platform/process/deployment.ts";
-import { DRAIN_MS, type DrainOptions } from "../host.ts";
+import { DRAIN_MS, type HostDrainOptions } from "../host.ts";
 import type { Settings } from "../options/options.ts";
 import { BackgroundDrains } from "./background_drains.ts";
 import { commandHooks } from "./command_hooks.ts";
@@ -35,7 +31,7 @@ export class Session {
   failed: RunningWorker | undefined;
   readonly #connection: SharedConnection;
   readonly #definition: () => WorkerDefinition;
-  readonly #costs: BudgetOptions;
+  readonly #costs: CheckedBudget;
   readonly #newProducer: () => Producer;
   /** By the queues that they drain. */
   readonly #background = new Map<string, BackgroundDrains>();
@@ -84,13 +80,13 @@ export class Session {
   }
 
   async drain(
-    options: DrainOptions,
+    options: HostDrainOptions,
     hostOptions: HostOptions = {},
     via: DrainFunction = hostedDrain,
   ): Promise<DrainReport> {
     const isOnDeploy = hostVariable("DENO_TIMELINE") !== undefined;
     const definition = isOnDeploy ? withQuickStop(this.#definition()) : this.#definition();
-    const budget = { ...this.#costs, ...options.budget, maxMs: options.budget?.maxMs ?? DRAIN_MS };
+    const budget = { ...this.#costs, ...options.budget, maxTime: options.budget?.maxTime ?? DRAIN_MS };
     const signal = options.signal ? AbortSignal.any([options.signal, this.stopping]) : this.stopping;
     // Elsewhere the signals belong to the app: a listener would keep its server from ending.
     const forget = isOnDeploy ? this.ports.platform.onStop((reason) => this.#stop.abort(reason)) : undefined;
@@ -104,15 +100,15 @@ export class Session {
     }
   }
 
-  async drainInBackground({ budget, queues }: DrainOptions, via?: DrainFunction): Promise<void> {
+  async drainInBackground({ budget, queues }: HostDrainOptions, via?: DrainFunction): Promise<void> {
     const names = queues ?? this.#definition().queues.map(({ handler }) => handler.queue.name);
     const key = [...new Set(names)].sort().join();
     const shared = this.#background.get(key) ?? new BackgroundDrains(() => this.ports.platform.now());
     this.#background.set(key, shared);
-    await shared.request(budget?.maxMs ?? DRAIN_MS, async (maxMs, onStart) => {
+    await shared.request(budget?.maxTime ?? DRAIN_MS, async (maxTime, onStart) => {
       if (this.stopping.aborted || this.running !== undefined) return;
       const hostOptions = { onStart, countsLeft: false, isBackground: true };
-      await this.drain({ budget: { ...budget, maxMs }, queues }, hostOptions, via);
+      await this.drain({ budget: { ...budget, maxTime }, queues }, hostOptions, via);
     });
   }
 

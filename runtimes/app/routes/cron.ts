@@ -6,7 +6,7 @@
 import * as v from "valibot";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { options, validate } from "../../../src/util/validate.ts";
-import type { DrainOptions, Host, RouteHandler } from "../host.ts";
+import type { DrainOptions, Host, RouteHandler, WorkMethods } from "../host.ts";
 import { hasBearer, refusal, reportingSettings } from "./guards.ts";
 
 const JSON_HEADERS = { "Content-Type": "application/json", "Cache-Control": "no-store" } as const;
@@ -26,7 +26,10 @@ const CRON = options({
 /** By default, `Bun.serve` closes a connection that has been silent for about 10 seconds. */
 const BUN_KEEP_ALIVE_MS = 4_000;
 
-export function cronRoute(host: Pick<Host, "env" | "drain" | "waitUntil">, given: CronOptions): RouteHandler {
+export function cronRoute(
+  host: Pick<Host, "env" | "waitUntil"> & Pick<WorkMethods, "drain">,
+  given: CronOptions,
+): RouteHandler {
   validate(CRON, given, "for the cron route");
   return reportingSettings(async (request) => {
     const { secret: untrimmed = host.env.CRON_SECRET, ...drainOptions } = given;

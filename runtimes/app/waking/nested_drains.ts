@@ -42,7 +42,7 @@ export class NestedDrains {
         if (!this.#running.has(outer)) return await drainInBackground(options, this.#marking(host, via));
         if (outer.host === host && covers(outer.queues, options.queues)) return outer.poll?.();
         const leftMs = Math.floor(outer.endsAt - host.platform().now());
-        const budget = { ...options.budget, maxMs: Math.min(options.budget?.maxMs ?? DRAIN_MS, leftMs) };
+        const budget = { ...options.budget, maxTime: Math.min(options.budget?.maxTime ?? DRAIN_MS, leftMs) };
         if (leftMs > 0) await drainInBackground({ ...options, budget }, this.#marking(host, via));
       },
     };
@@ -55,7 +55,7 @@ export class NestedDrains {
       const own: RunningDrain = {
         host,
         queues,
-        endsAt: platform.now() + (budget?.maxMs ?? platform.limits.wallMs),
+        endsAt: platform.now() + (budget?.maxTime ?? platform.limits.wallMs),
       };
       const inJobContext: InContext = (run) => this.#context.run(own, run);
       this.#running.add(own);

@@ -11,7 +11,8 @@ import {
   drainPartitions,
   joined as joinedReports,
 } from "../../../src/partitions/drains.ts";
-import type { DrainDeps, DrainReport } from "../../../src/worker/drain/drain.ts";
+import type { DrainReport } from "../../../src/worker/drain/drain.ts";
+import type { CheckedDrainDeps } from "../../../src/worker/drain/options.ts";
 import type { Context } from "../command.ts";
 import type { EventLog } from "../output/event_log.ts";
 import { checkSources } from "../queues.ts";
@@ -29,7 +30,7 @@ export async function drainOpened(
   { io }: Context,
   { list, names, verify, open }: OpenPartitions,
   definition: WorkerDefinition,
-  deps: Omit<DrainDeps, "broker">,
+  deps: Omit<CheckedDrainDeps, "broker">,
   events: EventLog,
 ): Promise<DrainOutcome> {
   const failed = new Set<string>();

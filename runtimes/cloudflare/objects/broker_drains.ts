@@ -188,7 +188,7 @@ export class BrokerDrains {
     const { queues, on, onElsewhere } = this.#options;
     const platform = this.#platform;
     const budget = {
-      maxWaitMs: 0,
+      maxWait: 0,
       maxRequests: this.events.forHandlers,
       ...checkedBudget(this.#options.budget),
     };
@@ -204,7 +204,7 @@ export class BrokerDrains {
       overflow?.hear(event);
     });
     const until = (): number | undefined =>
-      budget.maxMs === undefined ? (deadlines.values().next().value ?? deadline()) : undefined;
+      budget.maxTime === undefined ? (deadlines.values().next().value ?? deadline()) : undefined;
     const onStart = (poll: PollDrain): void => {
       this.#wake = (named) => poll(until(), named);
       // Polls of many queues would use up the new requests, and so ask for the next event.

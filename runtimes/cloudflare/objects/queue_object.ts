@@ -248,7 +248,7 @@ function makeDrains<Env>(
     drain: async (due) => {
       dueRecords.draining(due, Date.now());
       // The alarm waits for later jobs, and the object sleeps meanwhile.
-      const own = { maxWaitMs: 0, ...checkedBudget(budget) };
+      const own = { maxWait: 0, ...checkedBudget(budget) };
       const deps = { broker, platform, queues: due, budget: own, log, on };
       return hostedDrain(once.of(definition), deps, {
         watch: WorkWatch,

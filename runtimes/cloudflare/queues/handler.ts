@@ -95,7 +95,7 @@ export function createQueueHandler<Env>(
     const worker = { ...definition, queues: [{ ...queue, options: { ...queue.options, ...retries } }] };
     const platform = workersPlatform({ ctx, plan, trigger: "queue", limits });
     // Cloudflare delivers retries in later batches, and has chosen the size of this one.
-    const budget = { maxWaitMs: 0, maxJobs: Number.MAX_SAFE_INTEGER };
+    const budget = { maxWait: 0, maxJobs: Number.MAX_SAFE_INTEGER };
     // A memo lets batches start larger. It could only hold single jobs back, which costs them an attempt here.
     const memos = queue.options.batchSize > 1 ? batchMemos : new Map<string, string>();
     try {

@@ -12,7 +12,7 @@ import { byteLength, encodeBody, malformed } from "../../define/body.ts";
 import { isValueTooDeep, TOO_DEEP } from "../../define/json.ts";
 import type { QueueDefinition } from "../../define/queue.ts";
 import { InvalidBodyError } from "../../errors.ts";
-import { JOB_DURATIONS, JOB_OPTIONS } from "../../job/enqueue/new_jobs.ts";
+import { JOB_OPTIONS } from "../../job/enqueue/new_jobs.ts";
 import { RefusedJobsError, TAKEN_ID_CURE, whatIsStored } from "../../producer/taken_ids.ts";
 import { fromBase64 } from "../../util/base64.ts";
 import { options } from "../../util/validate.ts";
@@ -24,8 +24,8 @@ import {
   Refusal,
   refuseOption,
   refuseOtherMethods,
-  withDurations,
 } from "../request.ts";
+import { timedOptions } from "../times.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 
 const REQUEST_ID_HELP = "1 to 100 printable ASCII characters, without spaces or |";
@@ -35,14 +35,14 @@ const REQUEST_ID = v.pipe(
   v.regex(JOB_ID, REQUEST_ID_HELP),
   v.maxLength(100, REQUEST_ID_HELP),
 );
-const JOB = options({
+const JOB = timedOptions({
   body: v.optional(v.unknown()),
   bodyBase64: v.optional(v.pipe(v.string("base64"), v.base64("base64"))),
   ...JOB_OPTIONS,
 });
 export const BATCH_OPTIONS = options({
   requestId: v.optional(REQUEST_ID),
-  jobs: v.array(withDurations(JOB, JOB_DURATIONS), "a list of jobs"),
+  jobs: v.array(JOB, "a list of jobs"),
 });
 
 /**
@@ -80,7 +80,7 @@ export function batchRoute({
       }
       const enqueued = await producer.enqueueRaw(queue, raw, requestId);
       // The client sends a single job here too.
-      if (jobs.length === 1 && !enqueued[0]?.duplicate && !jobs[0]?.delayMs) onReadyJob?.();
+      if (jobs.length === 1 && !enqueued[0]?.duplicate && !jobs[0]?.delay) onReadyJob?.();
       return c.json({ jobs: enqueued });
     } catch (error) {
       if (error instanceof InvalidBodyError) {

@@ -11,9 +11,8 @@ import type { WorkerDefinition } from "../../define/worker.ts";
 import { NotSupportedError } from "../../errors.ts";
 import type { LogSink } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
-import { options } from "../../util/validate.ts";
 import { hostedDrain } from "../../worker/drain/drain.ts";
-import { BUDGET_DURATIONS, BUDGET_LIMITS } from "../../worker/drain/options.ts";
+import { BUDGET_LIMITS } from "../../worker/drain/options.ts";
 import { newWriter } from "../../worker/history/entries.ts";
 import type { PastDrains } from "../history/in_memory.ts";
 import type { QueueRegistry } from "../registry.ts";
@@ -23,8 +22,8 @@ import {
   jsonOptionsOf,
   Refusal,
   refuseOtherMethods,
-  withDurations,
 } from "../request.ts";
+import { timedOptions } from "../times.ts";
 
 interface DrainRouteOptions {
   readonly registry: QueueRegistry;
@@ -39,7 +38,7 @@ interface DrainRouteOptions {
   readonly drains: PastDrains | undefined;
 }
 
-export const DRAIN_OPTIONS = options({
+export const DRAIN_OPTIONS = timedOptions({
   ...BUDGET_LIMITS,
   queues: v.optional(
     v.pipe(
@@ -71,12 +70,9 @@ export function drainRoute({
     if (definition === undefined) {
       throw new NotSupportedError("This app cannot drain. Create it with a worker's definition");
     }
-    const { queues, ...budget } = await jsonOptionsOf(
-      c.req.raw,
-      withDurations(DRAIN_OPTIONS, BUDGET_DURATIONS),
-    );
+    const { queues, ...budget } = await jsonOptionsOf(c.req.raw, DRAIN_OPTIONS);
     for (const name of queues ?? []) registry.define(name);
-    const release = lock.take(platform.now(), (budget.maxMs ?? platform.limits.wallMs) + LOCK_MARGIN_MS);
+    const release = lock.take(platform.now(), (budget.maxTime ?? platform.limits.wallMs) + LOCK_MARGIN_MS);
     if (release === undefined) {
       throw new Refusal(409, "draining", "A drain is running already. Wait for its report");
     }

@@ -69,7 +69,7 @@ async function enqueueOne(
   const limits = await producer.limits(queue);
   const body = await readLimited(c.req.raw, Math.min(maxBodyBytes, limits.maxBodyBytes));
   const [enqueued] = await producer.enqueueRaw(queue, [{ body, ...job }]);
-  if (!enqueued!.duplicate && !job.delayMs) onReadyJob?.();
+  if (!enqueued!.duplicate && !job.delay) onReadyJob?.();
   return c.json(enqueued!, enqueued!.duplicate ? 200 : 201);
 }
 

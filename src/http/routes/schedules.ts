@@ -24,11 +24,12 @@ import {
   refuseOption,
   refuseOtherMethods,
 } from "../request.ts";
+import { timedOptions } from "../times.ts";
 
-const { priority, key, headers, expiresMs } = JOB_OPTIONS;
+const { priority, key, headers, expires } = JOB_OPTIONS;
 const TEXT = v.optional(v.string("a text"));
 const TIME = v.optional(whole(0, 8.64e15, "Unix milliseconds"));
-export const SCHEDULE_OPTIONS = options({
+export const SCHEDULE_OPTIONS = timedOptions({
   cron: TEXT,
   timeZone: TEXT,
   every: TEXT,
@@ -40,7 +41,7 @@ export const SCHEDULE_OPTIONS = options({
   priority,
   key,
   headers,
-  expiresMs,
+  expires,
 });
 
 const CURSOR = "the cursor of a page";

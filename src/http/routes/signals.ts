@@ -10,12 +10,13 @@ import * as v from "valibot";
 import { isJobId, MOST_SIGNALS_LENGTH } from "../../broker.ts";
 import { byteLength } from "../../define/body.ts";
 import { InvalidOptionError, isEddyError, TooLargeError, UnknownJobError } from "../../errors.ts";
-import { JOB_DURATIONS, JOB_OPTIONS } from "../../job/enqueue/new_jobs.ts";
+import { JOB_OPTIONS } from "../../job/enqueue/new_jobs.ts";
 import { MAX_SIGNAL_LENGTH } from "../../job/waits/signal.ts";
 import { storedId } from "../../names.ts";
 import { assertTakesMessages } from "../../producer/refusals.ts";
+import { duration } from "../../util/duration.ts";
 import { idFromSegment } from "../../util/id_paths.ts";
-import { flag, options } from "../../util/validate.ts";
+import { flag } from "../../util/validate.ts";
 import { signalJob } from "../../workflow/control.ts";
 import { callersTarget, forCaller } from "../customers.ts";
 import {
@@ -26,8 +27,8 @@ import {
   readLimited,
   refuseOption,
   refuseOtherMethods,
-  withDurations,
 } from "../request.ts";
+import { timedOptions } from "../times.ts";
 import { storedBodyOf } from "./batch.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 import { idOf } from "./jobs.ts";
@@ -36,16 +37,13 @@ import { supported } from "./queues.ts";
 /** A sender may write each character as an escape of six bytes. */
 const MAX_BYTES = 6 * MAX_SIGNAL_LENGTH;
 
-const { id: MESSAGE_ID, unique: _, maxDelayMs: _maxDelayMs, ...START } = JOB_OPTIONS;
-export const MESSAGE_OPTIONS = withDurations(
-  options({
-    value: v.optional(v.unknown()),
-    id: MESSAGE_ID,
-    start: v.optional(options({ body: v.unknown(), again: v.optional(flag), ...START })),
-    keepMs: START.expiresMs,
-  }),
-  { keep: "keepMs", start: JOB_DURATIONS },
-);
+const { id: MESSAGE_ID, unique: _, maxDelay: _maxDelay, ...START } = JOB_OPTIONS;
+export const MESSAGE_OPTIONS = timedOptions({
+  value: v.optional(v.unknown()),
+  id: MESSAGE_ID,
+  start: v.optional(timedOptions({ body: v.unknown(), again: v.optional(flag), ...START })),
+  keep: v.optional(duration(1)),
+});
 
 /** Returns the routes for signals and messages. */
 export function signalRoutes({
@@ -78,23 +76,17 @@ export function signalRoutes({
     return signalJob(target, id, name, value).catch(refuse);
   });
   route("message", async (c, queue, id, name) => {
-    const { value, keepMs, ...given } = await jsonOptionsOf(
-      c.req.raw,
-      MESSAGE_OPTIONS,
-      MAX_BYTES + maxBodyBytes,
-    );
+    const { value, ...given } = await jsonOptionsOf(c.req.raw, MESSAGE_OPTIONS, MAX_BYTES + maxBodyBytes);
     assertTakesMessages(await registry.target(queue), id);
     if (given.start && byteLength(storedBodyOf(registry.define(queue), 0, given.start.body)) > maxBodyBytes)
       throw new TooLargeError(`The body is larger than ${maxBodyBytes} bytes`);
-    return producer
-      .send(forCaller(c, await registry.find(queue)), id, name, value, { ...given, keep: keepMs })
-      .catch((error) => {
-        if (!isEddyError(error)) throw error;
-        // A refusal must not quote the id or the name.
-        error.message = error.message.replace(`message "${name}" to run ${id}`, "the message");
-        if (!(error instanceof UnknownJobError)) return refuseOption(error);
-        throw new Refusal(404, error.code, error.message.replace(`"${id}"`, "with this id"));
-      });
+    return producer.send(forCaller(c, await registry.find(queue)), id, name, value, given).catch((error) => {
+      if (!isEddyError(error)) throw error;
+      // A refusal must not quote the id or the name.
+      error.message = error.message.replace(`message "${name}" to run ${id}`, "the message");
+      if (!(error instanceof UnknownJobError)) return refuseOption(error);
+      throw new Refusal(404, error.code, error.message.replace(`"${id}"`, "with this id"));
+    });
   });
   return routes;
 }
