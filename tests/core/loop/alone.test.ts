@@ -20,7 +20,6 @@ const OPTIONS = {
   pollMinMs: 50,
   pollMaxMs: 5_000,
   safetyPollMs: 40_000,
-  renew: true,
   settings: SETTINGS,
 };
 const TIMES = { grace: 0, abortWaitMs: 100, settleWaitMs: 100 };
