@@ -1,5 +1,5 @@
 /**
- * Adds to a world what single jobs can do: steps, follow-ups, results, free retries and cancellations. It has
+ * Adds to a world what single jobs can do: saves, follow-ups, results, free retries and cancellations. It has
  * random numbers of its own, so the rest of the world stays the same.
  *
  * @module
@@ -40,7 +40,7 @@ export function fittedTo(capabilities: ReadonlySet<Capability>, plan: Plan): Pla
     queues: plan.queues.map((queue) => ({ ...queue, keepDone: false })),
     jobs: plan.jobs.map(({ follows: _, cancelAfterMs: __, ...job }) => ({
       ...job,
-      does: job.does.kind === "steps" ? { kind: "works", ms: job.does.ms, heeds: true } : job.does,
+      does: job.does.kind === "saves" ? { kind: "works", ms: job.does.ms, heeds: true } : job.does,
     })),
   };
 }
@@ -49,8 +49,8 @@ function behaviour(dice: Dice, does: Behaviour): Behaviour {
   if (does.kind === "retries") return { ...does, free: dice.chance(0.5) };
   if (does.kind === "kills" || !dice.chance(0.4)) return does;
   return {
-    kind: "steps",
-    steps: dice.whole(1, 6),
+    kind: "saves",
+    saves: dice.whole(1, 6),
     ms: dice.pick([0, 1, 20, 200, 1_000]),
     times: dice.chance(0.6) ? 0 : 1,
   };

@@ -33,7 +33,6 @@ export interface HandlerWorld {
   startsBefore(job: Job): number;
   /** Returns the name of a plan's queue. */
   queueName(index: number): string;
-  readonly steps: StepRecord;
   /** Called if the job kills its machine. */
   kill(machine: Machine, job: Job): void;
   readonly trace: (line: () => string) => void;
@@ -54,25 +53,6 @@ interface Part {
   readonly looks: boolean;
   readonly follows: FollowPlan | undefined;
   readonly pausesMs: number | undefined;
-}
-
-/** The steps that returned, on all machines. */
-export class StepRecord {
-  readonly #returned = new Set<string>();
-  readonly #fail: Fail;
-
-  constructor(fail: Fail) {
-    this.#fail = fail;
-  }
-
-  starts(job: Job, step: string): void {
-    if (this.#returned.has(`${nameOf(job)} ${step}`))
-      this.#fail("stepTwice", `step ${step} of job ${job.id} runs again in attempt ${job.attempt}`);
-  }
-
-  returned(job: Job, step: string): void {
-    this.#returned.add(`${nameOf(job)} ${step}`);
-  }
 }
 
 /** Returns a name that a job keeps. Its id may be used again when it is cancelled. */
@@ -157,8 +137,7 @@ function run(
   const ended = (thrown: unknown) => {
     world.trace(() => `${machine.label} ends ${names}${thrown === undefined ? "" : `: ${thrown}`}`);
     watch.finished(plan.name, started);
-    const isInStep = parts.some(({ record }) => record?.isInStep);
-    for (const part of parts) part.record?.end(endingOf(part, thrown), isInStep);
+    for (const part of parts) part.record?.end(endingOf(part, thrown));
   };
   let result: unknown;
   try {
@@ -212,7 +191,7 @@ function perform(parts: readonly Part[], world: HandlerWorld, machine: Machine):
   const works = parts.map((part) => waitOf(part, world, machine)).filter((wait) => wait !== undefined);
   const pauses = parts
     .filter(({ pausesMs }) => pausesMs !== undefined)
-    .map(({ job, pausesMs }) => job.pauseQueue({ forMs: pausesMs as number }));
+    .map(({ job, pausesMs }) => job.pauseQueue({ for: pausesMs as number }));
   const waits = [...follows, ...works, ...pauses];
   if (waits.length === 0) return finish(parts, world, machine);
   return Promise.all(waits).then(() => (machine.alive ? finish(parts, world, machine) : never()));
@@ -263,8 +242,8 @@ function waitOf(part: Part, world: HandlerWorld, machine: Machine): Promise<unkn
     case "hangs":
       if (before >= does.times) return undefined;
       return Promise.race([sleepHeeding(machine, Number.POSITIVE_INFINITY, part), world.calm]);
-    case "steps":
-      return steps(part, does, world, machine);
+    case "saves":
+      return saves(part, does, machine);
     case "fetches": {
       const { ofCall = 0 } = part.record?.batch[0] === part.job ? does : {};
       return fetches(part, does.requests + ofCall, does.ms, machine);
@@ -287,27 +266,18 @@ async function follow({ job, follows }: Part, world: HandlerWorld): Promise<void
   await job.enqueueMany(queue<SimBody>(world.queueName(index)), jobs, last);
 }
 
-async function steps(
-  { job, record, before }: Part,
-  does: Behaviour & { readonly kind: "steps" },
-  world: HandlerWorld,
+async function saves(
+  { job, before }: Part,
+  does: Behaviour & { readonly kind: "saves" },
   machine: Machine,
 ): Promise<void> {
-  for (let step = 0; step < does.steps; step += 1) {
-    if (before < does.times && step * 2 >= does.steps) throw new Error("between two steps");
-    const name = `s${step}`;
-    const result = await job.step(name, async () => {
-      if (machine.alive) world.steps.starts(job, name);
-      if (record) record.isInStep = true;
-      await sleep(machine, does.ms);
-      if (record) record.isInStep = false;
-      return step;
-    });
+  for (let save = 0; save < does.saves; save += 1) {
+    if (before < does.times && save * 2 >= does.saves) throw new Error("between two saves");
+    if (save % 2 === 0) job.progress(save);
+    else job.write(`part ${save}`);
+    if (save % 3 === 0) job.note(`note ${save}`);
+    await sleep(machine, does.ms);
     if (!machine.alive) return never();
-    world.steps.returned(job, name);
-    if (result !== step) world.fail("savedLost", `step ${name} of job ${job.id} returned ${result}`);
-    if (step % 2 === 0) job.progress(step);
-    if (step % 3 === 0) job.note(name);
   }
 }
 

@@ -14,7 +14,7 @@ export interface LoopFault {
   /** Returns the options that a loop follows instead of the planned ones. */
   readonly options?: (plan: QueuePlan) => QueuePlan;
   /** Returns the limits that a drain follows instead of the planned ones. */
-  readonly budget?: (plan: DrainPlan) => { readonly maxMs?: number; readonly maxRequests?: number };
+  readonly budget?: (plan: DrainPlan) => { readonly maxTime?: number; readonly maxRequests?: number };
 }
 
 export function withLoopFault(link: Broker, { requests }: LoopFault): Broker {

@@ -33,7 +33,6 @@ async function many(options: PoolOptions & { readonly engine: EngineName }): Pro
     console.log(`  ${promised}: ${seeds.length} (${seeds.slice(0, 6).join(", ")})`);
   const first = report.failed[0];
   if (first === undefined) return 0;
-  if (options.waits) return 1;
   if (first.seed < FIRST_OBJECT_SEED) await smallest(engine, generatePlan(first.seed));
   const on = engine === "memory" ? "" : ` --engine ${engine}`;
   console.log(`\nReplay: npm run simulate --${on} --seed ${first.seed}`);
@@ -97,7 +96,6 @@ found of the first; with --seed or --plan it replays one world and tells all tha
     seed: { kind: "count", unit: "", least: 0, help: "replay the world of this seed" },
     plan: { kind: "text", value: "FILE", help: "replay a plan (JSON); - for standard input" },
     limits: { kind: "switch", help: "play only worlds with limits, keys or unique ids" },
-    waits: { kind: "switch", help: "play worlds of sleeps, signals and children, on the memory engine" },
     engine: { kind: "choice", of: ENGINES, default: "memory", help: "the engine" },
     processes: {
       kind: "count",
@@ -117,16 +115,6 @@ found of the first; with --seed or --plan it replays one world and tells all tha
     if (plan !== undefined && seed !== undefined) {
       throw new UsageError("Cannot use --plan with --seed: each names a world; leave one out");
     }
-    if (flags.waits && (plan !== undefined || engine !== "memory" || limits || shrinks))
-      throw new UsageError("Cannot use --waits with --plan, --engine, --limits or --shrink; leave them out");
-    if (flags.waits)
-      return await many({
-        engine,
-        from: seed ?? from,
-        count: seed === undefined ? count : 1,
-        processes,
-        waits: true,
-      });
     const given = plan === undefined ? undefined : await planIn(plan);
     const isObject = (given?.seed ?? seed ?? from + count - 1) >= FIRST_OBJECT_SEED;
     if (isObject && (engine !== "memory" || limits || shrinks))

@@ -23,7 +23,7 @@ export const PLANTED_DRAINS: readonly PlantedLoop[] = [
     name: "plans with more time than it has",
     breaks: "uncoveredStart",
     showsIn: (plan) => isCalm(plan) && hasSlowJobs(plan),
-    budget: ({ maxMs }) => ({ maxMs: maxMs + 8_000 }),
+    budget: ({ maxMs }) => ({ maxTime: maxMs + 8_000 }),
   },
   {
     name: "refuses requests that its budget covers",
@@ -35,7 +35,7 @@ export const PLANTED_DRAINS: readonly PlantedLoop[] = [
     name: "starts no job",
     breaks: "noFirstJob",
     showsIn: (plan) => isCalm(plan) && plan.latencyMs[0] >= 10,
-    budget: () => ({ maxMs: 100 }),
+    budget: () => ({ maxTime: 100 }),
   },
   {
     name: "runs its first job alone",

@@ -30,8 +30,6 @@ export interface PoolOptions {
   readonly engine?: EngineName;
   /** True to play only worlds with limits, keys or unique ids. */
   readonly limits?: boolean;
-  /** True to play the worlds of `waits/` instead. */
-  readonly waits?: boolean;
   /** The time after which a world counts as an endless loop, in real milliseconds. */
   readonly stallMs?: number;
   readonly heard?: (result: SeedResult) => void;
@@ -78,7 +76,7 @@ export async function playSeeds(options: PoolOptions): Promise<PoolReport> {
 
 /** Runs one shard. A world that hangs counts as failed, and the shard continues after it. */
 async function playShard(
-  { engine = "memory", limits = false, waits = false, processes: step, stallMs = 120_000 }: PoolOptions,
+  { engine = "memory", limits = false, processes: step, stallMs = 120_000 }: PoolOptions,
   from: number,
   count: number,
   heard: (result: SeedResult) => void,
@@ -92,7 +90,7 @@ async function playShard(
         join(import.meta.dir, "shard.ts"),
         engine,
         ...[next, left, step].map(String),
-        waits ? "waits" : limits ? "limits" : "all",
+        limits ? "limits" : "all",
       ],
       { stdout: "pipe", stderr: "inherit" },
     );

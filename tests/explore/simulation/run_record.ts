@@ -32,10 +32,6 @@ export class RunRecord {
   batch: readonly Job[] = [];
   /** The requests that its handler has begun. */
   fetches = 0;
-  /** True while the function of one of its steps runs. */
-  isInStep = false;
-  /** True if a step of its call still ran when the handler ended. The loop waits for that step too. */
-  leftStepRunning = false;
   #looks = false;
   #left = false;
   #abortedAt: number | undefined;
@@ -81,11 +77,10 @@ export class RunRecord {
     this.#left = true;
   }
 
-  end(outcome: Ending, isInStep: boolean): void {
+  end(outcome: Ending): void {
     // The end of an abandoned handler has no effect.
     if (this.#left) return this.onEnd?.();
     this.outcome = outcome;
-    this.leftStepRunning = isInStep;
     this.succeeded = outcome === "returned" && this.seenAbort === undefined;
     const abort = abortOf(this.#job);
     this.mustRepeat = this.#looks && abort !== undefined && this.batch.length === 1;

@@ -1,5 +1,5 @@
 /**
- * Runs some of the seeds in its own process: `shard.ts ENGINE FROM COUNT STEP [limits|waits]`. Prints a line
+ * Runs some of the seeds in its own process: `shard.ts ENGINE FROM COUNT STEP [limits]`. Prints a line
  * for the start and the result of each seed. With `limits` it skips the worlds that have none.
  *
  * @module
@@ -10,7 +10,6 @@ import { generatePlan } from "./generate.ts";
 import { hasLimits } from "./generate_limits.ts";
 import { ObjectWorld } from "./objects/load.ts";
 import { FIRST_OBJECT_SEED, generateObjectPlan } from "./objects/plan.ts";
-import { playWaits } from "./waits/world.ts";
 
 const [engine, from, count, step, only] = process.argv.slice(2);
 
@@ -19,8 +18,8 @@ for (let seed = Number(from), left = Number(count); left > 0; seed += Number(ste
   if (only === "limits" && !hasLimits(plan)) continue;
   left -= 1;
   process.stdout.write(`seed ${seed}\n`);
-  if (only === "waits" || seed >= FIRST_OBJECT_SEED) {
-    const result = only === "waits" ? playWaits(seed) : new ObjectWorld(generateObjectPlan(seed)).play();
+  if (seed >= FIRST_OBJECT_SEED) {
+    const result = new ObjectWorld(generateObjectPlan(seed)).play();
     process.stdout.write(`${JSON.stringify(await result)}\n`);
     continue;
   }

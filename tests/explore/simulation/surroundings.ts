@@ -4,7 +4,6 @@
  * @module
  */
 import { fitsOneDrain } from "./fitting.ts";
-import type { SimBody } from "./handlers.ts";
 import type { Machine } from "./machine.ts";
 import { bodyOf } from "./model_views.ts";
 import type { DrainPlan, WorkerPlan } from "./plan.ts";
@@ -53,7 +52,6 @@ export function surroundingsOf(
       const intervalMs = ordered && rate && job.key !== undefined ? rate.perMs / rate.jobs : 0;
       return Math.max(intervalMs, 4 * backoffMs, does.kind === "retries" ? (does.delayMs ?? 0) : 0);
     },
-    hasSteps: ({ body }) => world.planOf(body as SimBody).does.kind === "steps",
     fitsOneDrain: (queue, job) => fitsOneDrain(plan, queue, world.planOf(bodyOf(job)).does),
   };
 }

@@ -5,7 +5,6 @@
  * @module
  */
 import type { Delivery, Verdict } from "../../../src/broker.ts";
-import type { Job } from "../../../src/define/job.ts";
 import { key, type QueueWatch, type Received, slotOf } from "./loop_checks.ts";
 import type { Machine } from "./machine.ts";
 import type { QueuePlan } from "./plan.ts";
@@ -34,7 +33,6 @@ export interface Surroundings {
   hasSpareRequest(): boolean;
   /** Returns the longest delay of a job's retry, in milliseconds. */
   maxRetryMs(queue: QueuePlan, job: Delivery): number;
-  readonly hasSteps: (job: Job) => boolean;
   fitsOneDrain(queue: QueuePlan, job: Delivery): boolean;
 }
 
@@ -83,8 +81,7 @@ export class TimedChecks {
     const { leaseId } = known.delivery;
     run.onEnd = () => {
       if (run.succeeded) this.#succeeded(queue, known);
-      // A step may go on after its handler has ended.
-      else if (run.hasTimedOut && !run.batch.some(this.#around.hasSteps)) this.#watchRetry(queue, known);
+      else if (run.hasTimedOut) this.#watchRetry(queue, known);
     };
     if (this.#leases.has(leaseId)) return;
     this.#leases.add(leaseId);

@@ -29,7 +29,6 @@ export const PROMISES = {
   startAfterStop: "nothing starts after a stop",
   startAfterLoss: "no job with an expired lease starts",
   startAfterCancel: "no job starts that was cancelled while it waited",
-  stepTwice: "a step that returned never runs again",
   wrongFollowUps: "follow-ups exist if and only if their job was acked",
   wrongGroup: "the last job of a group exists once, if and only if all others are done",
   resultLost: "a result that was kept can be read",

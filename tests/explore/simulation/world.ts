@@ -15,7 +15,7 @@ import { fitsOneDrain } from "./fitting.ts";
 import { fittedTo } from "./generate_jobs.ts";
 import { withoutLimits } from "./generate_limits.ts";
 import { FIRST_WORKLOAD_SEED } from "./generate_workloads.ts";
-import { type HandlerWorld, nameOf, type SimBody, StepRecord } from "./handlers.ts";
+import { type HandlerWorld, nameOf, type SimBody } from "./handlers.ts";
 import type { LoopFault } from "./loop_fault.ts";
 import type { LoopWatch } from "./loop_watch.ts";
 import type { Machine } from "./machine.ts";
@@ -75,7 +75,6 @@ export class World implements HandlerWorld {
   readonly isCalmCron: boolean;
   readonly loopFault: LoopFault;
   readonly #trace: ((line: string) => void) | undefined;
-  readonly steps: StepRecord;
   readonly #starts = new Map<string, number>();
   /** Since when all workers of a queue sleep although a job could run, and how many came before. */
   readonly #asleep = new Map<QueuePlan, { readonly since: number; readonly deliveries: number }>();
@@ -89,7 +88,6 @@ export class World implements HandlerWorld {
       options.engine?.(base) ?? new MemoryBroker({ now: () => base.now(), wallNow: () => base.wallNow() });
     this.plan = withoutLimits(engine.capabilities, fittedTo(engine.capabilities, plan));
     this.#trace = options.trace;
-    this.steps = new StepRecord((promised, what) => this.fail(promised, what));
     this.isCalm = plan.calmMs === 0 && plan.drains.length === 0 && plan.cron === undefined;
     this.isCalmCron = plan.calmMs === 0 && plan.cron !== undefined;
     this.loopFault = options.loopFault ?? {};
@@ -390,7 +388,7 @@ export class World implements HandlerWorld {
 
 /** Returns how long a handler works, in milliseconds. */
 function timeOf(does: Behaviour): number {
-  if (does.kind === "steps") return does.steps * (does.ms + 1_000);
+  if (does.kind === "saves") return does.saves * does.ms;
   if (does.kind === "computes") return does.ms + (does.afterMs ?? 0);
   return "ms" in does ? does.ms : 0;
 }
