@@ -47,7 +47,10 @@ await runScript({
   exits: { 0: "PASS: every promise was kept", 1: "FAIL: a promise was broken, or the run itself failed" },
   flags: {
     adapter: { kind: "choice", of: ADAPTERS, help: "the engine; without it one after the other" },
-    families: { kind: "switch", help: "run jobs with signals and children, on sqlite, redis and postgres" },
+    families: {
+      kind: "switch",
+      help: "run workflows with signals and several generations of children, on sqlite, redis and postgres",
+    },
     workflows: { kind: "switch", help: "run workflows with undo, children and large values" },
     cluster: { kind: "switch", help: "run steps on a cluster of three NATS servers" },
     seconds: { kind: "count", unit: "seconds", least: 1, default: 120, help: "how long the faults last" },

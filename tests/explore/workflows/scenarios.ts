@@ -61,8 +61,8 @@ export async function storm(seed: number, tally: Tally): Promise<void> {
     undefined,
     undefined,
     undefined,
-    { maxMs: 400 },
-    { maxMs: 5_000, maxRequests: 16 },
+    { maxTime: 400 },
+    { maxTime: 5_000, maxRequests: 16 },
   ]);
   // A drain that cannot afford to repeat a request leaves its run behind, as a crash would.
   const isHarsh = budget !== undefined || dice.chance(0.6);

@@ -1,5 +1,5 @@
 /**
- * Runs jobs with steps and follow-ups on a NATS cluster of three, while leaders and workers are killed.
+ * Runs workflows and jobs with follow-ups on a NATS cluster of three, while leaders and workers are killed.
  *
  * @module
  */
@@ -22,6 +22,8 @@ const VICTIMS: readonly [stream: string, consumer?: string][] = [
   ["EDDY_STATE_orders"],
   ["EDDY_JOBS_orders"],
   ["EDDY_JOBS_orders", "eddy_normal"],
+  ["EDDY_JOBS_ends"],
+  ["EDDY_STATE_ends"],
   ["EDDY_STATE_ticks"],
   ["EDDY_JOBS_mails"],
   ["EDDY_STATE_mails"],

@@ -9,7 +9,7 @@ import { queue } from "../../../../src/mod.ts";
 export type Role = "returns" | "fails" | "hangs";
 
 export interface Child {
-  /** Names its call of `job.invoke` within the whole run. */
+  /** Names its call of `run.invoke` within the whole run. */
   readonly path: string;
   readonly role: Role;
   /** How many generations pass the role on. */

@@ -7,7 +7,7 @@ import { Books } from "./books.ts";
 import { Failover } from "./failover.ts";
 import { FAULTS, Hosts } from "./hosts.ts";
 import { play } from "./operator.ts";
-import { expectNoViolation, IS_OLD_API, type Played, seedsUpTo } from "./report.ts";
+import { expectNoViolation, type Played, seedsUpTo } from "./report.ts";
 import { sharedOptions } from "./setup.ts";
 import { stageOn } from "./stage.ts";
 import { storyOf } from "./story.ts";
@@ -15,8 +15,8 @@ import { storyOf } from "./story.ts";
 /** Rare stories that have shown a fault. */
 const ONCE_FAILED = [3570, 4184, 4875, 5554, 8412, 9948, 21128, 24442];
 
-/** The stories must cover these too, unless they keep to the API of 0.4.0. */
-const NEWER = [
+/** The stories must cover these too. */
+const MORE_CASES = [
   "again",
   "undone child",
   "lost writes",
@@ -34,11 +34,11 @@ async function simulate(seed: number): Promise<Played> {
   const dice = new Dice(-seed);
   const usual = dice.pick(["calm", "calm", "faults", "faults", "failover"]);
   // In a failover the worker dies too. After lost writes it lives on, and its lease may still be valid.
-  const losesWrites = !IS_OLD_API && (seed % 10 === 9 || seed % 20 === 1 || seed % 40 === 3);
+  const losesWrites = seed % 10 === 9 || seed % 20 === 1 || seed % 40 === 3;
   const weather = losesWrites ? "lost writes" : usual;
   const isCalm = weather === "calm";
   const drainMs = dice.chance(0.25) ? (isCalm ? 1e8 : 5_000) : undefined;
-  const story = storyOf(seed, IS_OLD_API, isCalm);
+  const story = storyOf(seed, isCalm);
   const platform = new SimulatedPlatform({ seed });
   const books = new Books(seed, () => platform.wallNow());
   const store = new Failover(books.now);
@@ -110,7 +110,7 @@ test(
         "restarted",
         "in-child",
       ],
-      ...(IS_OLD_API ? [] : NEWER),
+      ...MORE_CASES,
     ]);
   },
   sized(300_000, 3_600_000),

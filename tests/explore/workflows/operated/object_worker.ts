@@ -3,14 +3,14 @@ import {
   DurableObjectBroker,
   type ObjectNamespace,
   queueObject,
-  workersPlatform,
 } from "../../../../runtimes/cloudflare/mod.ts";
+import { workersPlatform } from "../../../../runtimes/platform/cloudflare.ts";
 import { workerOf } from "./app.ts";
 import { Crowd } from "./crowd.ts";
 import { type Story, storyOf } from "./story.ts";
 
 // The objects are defined before the stories arrive. These need every queue.
-const crowd = new Crowd(Array.from({ length: 1_000 }, (_, seed) => storyOf(seed, false, true)));
+const crowd = new Crowd(Array.from({ length: 1_000 }, (_, seed) => storyOf(seed, true)));
 const io = (ms: number, signal?: AbortSignal): Promise<void> =>
   new Promise((resolve, reject) => {
     setTimeout(resolve, ms);

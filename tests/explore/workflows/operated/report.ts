@@ -1,7 +1,6 @@
 /**
  * Chooses the seeds, and sums up their books. `STORY=17` plays only that seed, and prints all that happened.
- * `STORIES=100` plays that many, and `STORIES=101-200` the next ones. `STORY_API=old` plays only what 0.4.0
- * accepts.
+ * `STORIES=100` plays that many, and `STORIES=101-200` the next ones.
  *
  * @module
  */
@@ -16,8 +15,7 @@ export interface Played {
   readonly covered: readonly string[];
 }
 
-const { STORY, STORIES, STORY_API } = process.env;
-export const IS_OLD_API: boolean = STORY_API === "old";
+const { STORY, STORIES } = process.env;
 
 export function seedsUpTo(usual: number, more: readonly number[] = []): number[] {
   if (STORY) return [Number(STORY)];

@@ -16,10 +16,10 @@ import { Workerd } from "../../../support/workerd.ts";
 import { Dice } from "../program.ts";
 import { Crowd } from "./crowd.ts";
 import { FAULTS, Hosts } from "./hosts.ts";
-import { expectNoViolation, IS_OLD_API, type Played, print, seedsUpTo } from "./report.ts";
+import { expectNoViolation, type Played, print, seedsUpTo } from "./report.ts";
 import { storyOf } from "./story.ts";
 
-const stories = seedsUpTo(sized(12, 300)).map((seed) => storyOf(seed, IS_OLD_API));
+const stories = seedsUpTo(sized(12, 300)).map((seed) => storyOf(seed));
 const onWarning = (): void => {};
 
 async function playOn(connect: () => Broker): Promise<Played[]> {

@@ -87,12 +87,9 @@ export interface Story {
 /**
  * The seed's last digit chooses the kind of story: 3 is a chain, 7 is about retention, and 1 and 6 cancel by
  * key or tag.
- *
- * @param isOldApi leaves out those, `again` and the undos of children, which 0.4.0 refuses.
  */
-export function storyOf(seed: number, isOldApi: boolean, isCalm = false): Story {
-  const story = runStoryOf(seed, isOldApi, isCalm);
-  if (isOldApi) return story;
+export function storyOf(seed: number, isCalm = false): Story {
+  const story = runStoryOf(seed, isCalm);
   const dice = new Dice(seed + 2 ** 24);
   const empty = { seed, queue: "free", body: [], signals: [], actions: [], sequel: "none" } as const;
   if (seed % 10 === 3) return { ...empty, chain: chainOf(dice) };
@@ -126,7 +123,7 @@ function retentionOf(dice: Dice): Retention {
   };
 }
 
-function runStoryOf(seed: number, isOldApi: boolean, isCalm: boolean): Story {
+function runStoryOf(seed: number, isCalm: boolean): Story {
   const dice = new Dice(seed);
   const signals: string[] = [];
   let count = 0;
@@ -152,7 +149,7 @@ function runStoryOf(seed: number, isOldApi: boolean, isCalm: boolean): Story {
       kind,
       name,
       ms: dice.pick([0, 0, 60, 300]),
-      undo: isOldApi ? undefined : own,
+      undo: own,
       body: parts(depth + 1),
     };
   };
@@ -188,7 +185,7 @@ function runStoryOf(seed: number, isOldApi: boolean, isCalm: boolean): Story {
   );
   const sequel = dice.pick(["none", "none", "resume", "resume", "restart", "restartFrom", "again"]);
   const story = { seed, queue, body, signals, actions, sequel };
-  if (isOldApi || queue === "deadline") return { ...story, sequel: sequel === "again" ? "none" : sequel };
+  if (queue === "deadline") return { ...story, sequel: sequel === "again" ? "none" : sequel };
   if (dice.chance(0.85)) return story;
   // These come last, so that each cancel and each alert belongs to the first run.
   const last = some(1, 3, () => action("again"));
