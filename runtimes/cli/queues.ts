@@ -9,8 +9,7 @@ import { type Broker, type BrokerQueue, isQueueName, QUEUE_NAME_HELP } from "../
 import { defaultSettings, type QueueDefinition, queue } from "../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { PARTITION_QUEUE } from "../../src/diagnostics.ts";
-import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
-import { offered } from "../../src/job/offered.ts";
+import { BrokerRefusedError, NotSupportedError, notSupported, QueueAbsentError } from "../../src/errors.ts";
 import { didYouMean } from "../../src/util/validate.ts";
 import { assertHostKeepsJobs } from "../brokers/local_brokers.ts";
 import { connectBroker } from "../brokers/open.ts";
@@ -179,7 +178,8 @@ const LIST_TIMEOUT_MS = 10_000;
  * @throws {NotSupportedError} when the broker cannot list them.
  */
 export async function listQueues(broker: Broker): Promise<readonly string[]> {
-  const names = await offered(broker, broker, "listing queues", broker.queues)(LIST_TIMEOUT_MS);
+  if (broker.queues === undefined) throw notSupported(broker, "listing queues", "");
+  const names = await broker.queues(LIST_TIMEOUT_MS);
   // Something of another program may look like a queue.
   return names.filter((name) => isQueueName(name) && name !== PARTITION_QUEUE);
 }

@@ -5,6 +5,7 @@
  */
 import type { JobState, PeekedJob } from "../broker.ts";
 import { withoutMark } from "../define/checked.ts";
+import { queueWith } from "../job/broker_kinds.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { isInGroup } from "../job/error_groups.ts";
 import type { JobFilter } from "../job/list/types.ts";
@@ -13,7 +14,6 @@ import { searchFor } from "../util/search.ts";
 import { peekedBodies, type ShownBodies } from "./body_start.ts";
 import { firstJobs, identityOf, MAX_DEPTH } from "./job_pages.ts";
 import { peekJobs, withShownIds } from "./peek.ts";
-import { able } from "./queue_control.ts";
 import { errorOf, listedJob } from "./shown_job.ts";
 
 /** A search of errors first reads this many jobs for each one that it has to find. */
@@ -51,7 +51,7 @@ export async function listFound(
 export async function findJobs(target: ControlTarget, state: JobState, query: JobSearch): Promise<FoundJobs> {
   const { key, search = "", error, limit, withBodies, newestFirst } = query;
   const fits = matcherOf(query);
-  const queue = able(target, "peek");
+  const queue = queueWith(target, "peek");
   const peek = (most: number, bodies: ShownBodies, text: string): Promise<PeekedJob[]> =>
     key !== undefined || (state === "delayed" && text === "")
       ? firstJobs(target, state, { key, limit: most, withBodies: bodies })

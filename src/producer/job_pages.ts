@@ -7,12 +7,11 @@
 import * as v from "valibot";
 import type { JobState, PeekedJob } from "../broker.ts";
 import { TooLargeError } from "../errors.ts";
+import { assertFullFor, queueWith } from "../job/broker_kinds.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { storedId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
 import { peekedBodies, type ShownBodies } from "./body_start.ts";
-import { able } from "./queue_control.ts";
 
 /** Each page reads those before it too, so pages end after this many jobs. */
 export const MAX_DEPTH = 10_000;
@@ -66,8 +65,8 @@ export async function firstJobs(
   { key, limit, withBodies }: JobQuery,
   isWanted: (job: PeekedJob) => boolean = () => true,
 ): Promise<PeekedJob[]> {
-  const queue = able(target, "peek");
-  if (key !== undefined) mustSupport(target.broker, "keys", "key", "for a search");
+  const queue = queueWith(target, "peek");
+  if (key !== undefined) assertFullFor(target.broker, "key", "for a search");
   const search = key && storedId(key);
   for (let asked = limit; ; asked *= 8) {
     const jobs = await queue.peek(state, asked, {

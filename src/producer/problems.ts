@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type BrokerQueue, offers, type PeekedJob, type QueueSizes, supports } from "../broker.ts";
+import { type BrokerQueue, isFullBroker, isFullQueue, type PeekedJob, type QueueSizes } from "../broker.ts";
 import { NOT_UNDONE } from "../define/failed_job.ts";
 import { BrokerError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
@@ -66,7 +66,7 @@ const FILTERS: Readonly<Record<ProblemKind, RunFilter>> = {
 };
 
 function mayHaveRuns({ broker, isWorkflow }: ControlTarget): boolean {
-  return isWorkflow !== false && supports(broker, "commit");
+  return isWorkflow !== false && isFullBroker(broker);
 }
 
 /** False if the sizes show that a queue has no such work. */
@@ -159,7 +159,7 @@ function findingOfJob(kind: ProblemKind, job: PeekedJob, hasMore: boolean): Find
 
 /** Writes a record and deletes it. Returns the broker's error, if there is one. */
 export async function whyNoWrites(queue: BrokerQueue): Promise<string | undefined> {
-  if (!offers(queue, "records")) return undefined;
+  if (!isFullQueue(queue)) return undefined;
   try {
     // If another check has left the record, the first write changes nothing and the second removes it.
     await queue.writeRecords([{ name: PROBE, ifVersion: undefined, version: "1", value: "" }], []);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Broker, type BrokerQueue, type Enqueued, type NewJob, supports } from "../broker.ts";
+import { type Broker, type BrokerQueue, type Enqueued, isFullBroker, type NewJob } from "../broker.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
 import type { Platform } from "../platform.ts";
@@ -61,7 +61,7 @@ export async function sendOnce(
     const isRefused = error instanceof BrokerRefusedError || error instanceof RangeError;
     const { unchanged = false, overloaded = false } = error instanceof BrokerError ? error : {};
     // Without dedupe, a second try could add the jobs again.
-    const isFinal = isRefused || overloaded || !supports(broker, "dedupe");
+    const isFinal = isRefused || overloaded || !isFullBroker(broker);
     return { error: asError(error), unchanged: isRefused || unchanged, isFinal };
   }
 }

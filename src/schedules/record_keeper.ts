@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { RecordPage, RecordQueue, RecordSummary } from "../broker.ts";
+import type { FullQueue, RecordPage, RecordSummary } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
 import { TRIM_RECORD } from "../job/dead_letters.ts";
 import { tendBlockers } from "../job/paused_keys/blockers.ts";
@@ -27,7 +27,7 @@ const MAX_DRAIN_SWEEPS = 25;
 class Stopped extends Error {}
 
 export class RecordKeeper implements ScheduleKeeper {
-  readonly #queue: RecordQueue;
+  readonly #queue: FullQueue;
   readonly #timeoutMs: number;
   #host: ScheduleHost | undefined;
   #failures = 0;
@@ -39,7 +39,7 @@ export class RecordKeeper implements ScheduleKeeper {
   isBusy = false;
   isCutShort = false;
 
-  constructor(queue: RecordQueue, context: ScheduleContext, timeoutMs: number) {
+  constructor(queue: FullQueue, context: ScheduleContext, timeoutMs: number) {
     this.#queue = queue;
     this.context = context;
     this.#timeoutMs = timeoutMs;

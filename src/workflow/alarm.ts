@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type QueueRecord, type RecordQueue, type Signal, supports, URGENT } from "../broker.ts";
+import { type FullQueue, type QueueRecord, type Signal, URGENT } from "../broker.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { hasRate } from "../port/rules.ts";
 import type { Send } from "../util/async.ts";
@@ -35,7 +35,7 @@ export function setAlarm({
   workflow: { deadlineMs },
   now,
 }: AlarmedRun): string[] {
-  if (!hasRate(context.options.settings.rules) || !supports(context.broker, "urgentSignals")) return [];
+  if (!hasRate(context.options.settings.rules)) return [];
   const record = {
     name: `${ALARM_PREFIX}${id.slice(0, 180)}:${hashOf(id)}`,
     version: context.platform.randomId(),
@@ -50,11 +50,11 @@ export function setAlarm({
 
 /** Signals the run of a due record, and deletes that. Returns false after a conflict. */
 export async function ring(
-  queue: RecordQueue,
+  queue: FullQueue,
   send: Send,
   { name, version, value }: QueueRecord,
 ): Promise<boolean> {
-  await send("signal", async () => queue.signal?.(value, `~alarm~${version}`, ALARM));
+  await send("signal", () => queue.signal(value, `~alarm~${version}`, ALARM));
   return send("writeRecords", () =>
     queue.writeRecords([{ name, version, ifVersion: version, value: undefined }], []),
   );

@@ -32,15 +32,7 @@ export interface SavedJournal extends Omit<RunFields, "body"> {
 }
 
 /** A replay refuses no option of a job, because its run has got past that. */
-const ANY_OPTION: ReadonlySet<Capability> = new Set([
-  "dedupe",
-  "unique",
-  "keys",
-  "delay",
-  "priority",
-  "commit",
-  "dottedNames",
-]);
+const ANY_OPTION: ReadonlySet<Capability> = new Set(["full", "delay", "dottedNames"]);
 
 /** Returns undefined for a job that has no journal. */
 export async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<SavedJournal | undefined> {

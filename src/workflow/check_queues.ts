@@ -5,11 +5,10 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, type JobState, supports } from "../broker.ts";
+import { type Broker, type BrokerQueue, isFullQueue, type JobState } from "../broker.ts";
 import type { WorkerDefinition, WorkerQueue } from "../define/worker.ts";
 import { notSupported } from "../errors.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
-import { offered } from "../job/offered.ts";
 import { hasJobSteps, isRun } from "../job/saved.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
@@ -122,16 +121,14 @@ async function judge(
 
 /** Returns the runs of one state at a broker. See {@linkcode StoredQueue.list}. */
 export async function storedRuns(broker: Broker, queue: BrokerQueue, state: JobState): Promise<StoredRun[]> {
-  if (!supports(broker, "commit")) throw notSupported(broker, "workflows", "");
-  const peek = offered(broker, queue, "peek", queue.peek);
-  const find = offered(broker, queue, "looking up single jobs", queue.find);
-  const jobs = await peek(state, 1_000_000_000, { withBodies: false });
+  if (!isFullQueue(queue)) throw notSupported(broker, "workflows", "");
+  const jobs = await queue.peek(state, 1_000_000_000, { withBodies: false });
   const begun = jobs.filter((job) => isRun(job) || hasJobSteps(job));
   return begun.map(
     ({ id }): StoredRun => ({
       id: shownId(id),
       async read() {
-        const job = await find(id, state === "dead" ? [state] : ["held", "ready", "delayed"]);
+        const job = await queue.find(id, state === "dead" ? [state] : ["held", "ready", "delayed"]);
         return job && ((await journalOf(queue, job)) ?? (hasJobSteps(job) ? "job.step" : undefined));
       },
     }),

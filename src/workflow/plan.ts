@@ -33,8 +33,6 @@ export interface PlanSituation {
   readonly running: { has(call: Call): boolean; readonly size: number };
   /** The steps whose attempts have timed out, and may still bring a value to undo. */
   readonly late?: readonly Call[];
-  /** True if the broker refuses to end a run that has unseen signals. */
-  readonly isGuarded?: boolean;
   readonly signals: readonly Signal[];
   /** When the job had exactly these signals. */
   readonly signalsAt: number;
@@ -223,11 +221,13 @@ function pause(
   return { type: stays ? "wait" : "suspend", until: Math.min(until, probeAt) };
 }
 
-/** A run must not end over a signal that it has not seen. Nor may `run.continue` drop the undos of a cancel. */
-function finish(journal: Journal, { now, fn, signalsAt, isGuarded, late = [] }: PlanSituation): PlanCommand {
+/**
+ * The broker refuses to end a run over a signal that it has not seen. But `run.continue` must not drop the
+ * undos of a cancel, so the run looks for signals first.
+ */
+function finish(journal: Journal, { now, fn, signalsAt, late = [] }: PlanSituation): PlanCommand {
   const continues = journal.halt === undefined && !fn.hasReturned;
-  const mustLook =
-    late.length > 0 || (continues ? [...journal.undoable].some(({ hasUndo }) => hasUndo) : !isGuarded);
+  const mustLook = late.length > 0 || (continues && [...journal.undoable].some(({ hasUndo }) => hasUndo));
   return {
     type: mustLook && signalsAt < Math.min(now, journal.entries.at(-1)?.at ?? 0) ? "refresh" : "finish",
   };

@@ -27,8 +27,6 @@ export class RunStore {
   readonly text: RunText;
   readonly outbox: RunOutbox;
   readonly lookups: Lookups;
-  /** True if the broker reports unseen signals. Otherwise the run has to look for them. */
-  readonly isGuarded: boolean;
   hasWaitedForMemory = false;
   #hasNewStep = false;
   /** The version that the run waits for the broker to have. */
@@ -58,7 +56,6 @@ export class RunStore {
     const { broker, platform, maxJobBytes } = context;
     const { delivery } = job;
     this.lookups = new Lookups(job, context);
-    this.isGuarded = supports(broker, "unseenSignals");
     this.#job = job;
     this.#context = context;
     this.#describe = describe;
@@ -67,7 +64,7 @@ export class RunStore {
     this.outbox = new RunOutbox(context, delivery);
     this.text = new RunText(readSaved(delivery.saved), delivery.saved, {
       jobId: delivery.id,
-      canAppend: supports(broker, "append") && supports(broker, "verdictAppend"),
+      canAppend: supports(broker, "append"),
       roomBytes: maxJobBytes === undefined ? Infinity : maxJobBytes - byteLength(delivery.body),
       now: () => Math.floor(platform.wallNow()),
       randomId: () => platform.randomId(),
@@ -139,9 +136,7 @@ export class RunStore {
     this.#confirmed = version;
     this.text.confirm(version, verdict);
     this.outbox.confirm(verdict.enqueue?.length, verdict.messages?.length);
-    this.lookups.isBehind ||= this.isGuarded
-      ? hasUnseenSignals
-      : this.#waiting.some((step) => step.version <= version);
+    this.lookups.isBehind ||= hasUnseenSignals;
     this.#wake();
   }
 
@@ -156,7 +151,7 @@ export class RunStore {
   }
 
   get #seen(): Pick<Verdict, "seen"> {
-    return this.isGuarded ? { seen: this.lookups.signals.length } : {};
+    return { seen: this.lookups.signals.length };
   }
 
   /**

@@ -248,10 +248,10 @@ class FaultyQueue implements BrokerQueue {
     if (capabilities.has("exchange")) this.exchange = (request) => this.#exchange(request);
     if (capabilities.has("abandon")) this.abandon = (leaseIds) => this.#abandon(leaseIds);
     if (capabilities.has("wake")) this.watch = (...calls) => this.#watch(...calls);
-    if (capabilities.has("sizes")) this.sizes = () => this.#sizes();
+    if (capabilities.has("full")) this.sizes = () => this.#sizes();
     if (capabilities.has("history"))
       this.overview = () => broker.send({ verb: "sizes", queue: this.name }, () => inner.overview!());
-    if (capabilities.has("limits"))
+    if (capabilities.has("full"))
       this.pause = (forMs) =>
         broker.send({ verb: "pause", queue: this.name }, async () => inner.pause?.(forMs));
   }

@@ -9,7 +9,7 @@ import type { QueueDefinition } from "../../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
 import type { QueueReport } from "../../../src/http/monitoring/queue_reports.ts";
-import { offered } from "../../../src/job/offered.ts";
+import { queueWith } from "../../../src/job/broker_kinds.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { troubledRuns } from "../../../src/producer/problems.ts";
 import {
@@ -49,8 +49,9 @@ export function readBroker({ broker, worker, named, io, platform }: AtBroker): R
       const known = opened.get(definition.name);
       const queue = known ?? (await openQueue(broker, definition, worker, false));
       opened.set(definition.name, queue);
-      const count = offered(broker, queue, "counting jobs", queue.sizes);
-      const reading = worker?.history === false ? { sizes: await count() } : await readQueue(broker, queue);
+      const counted = queueWith({ broker, queue }, "sizes");
+      const reading =
+        worker?.history === false ? { sizes: await counted.sizes() } : await readQueue(broker, queue);
       return {
         ...reading,
         ...(await troubledRuns(

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BrokerQueue } from "../../broker.ts";
+import type { FullQueue } from "../../broker.ts";
 import { pageName, STREAM_PAGE_LENGTH } from "../pages.ts";
 import type { Saved } from "../saved.ts";
 import { MAX_OUTPUT, textOf } from "./chunks.ts";
@@ -28,7 +28,7 @@ export interface StreamText {
 
 /** Returns a stretch that begins at `from` or before. Makes a request only if that is within the pages. */
 export async function readStream(
-  queue: BrokerQueue,
+  queue: FullQueue,
   { stream, draft, output }: Saved,
   from: number,
 ): Promise<StreamText> {
@@ -36,7 +36,7 @@ export async function readStream(
   const first = Math.min(pages, Math.floor(from / STREAM_PAGE_LENGTH));
   const length = Math.min(pages - first, MAX_PAGES);
   const names = Array.from({ length }, (_, page) => pageName(id, first + page));
-  const { records = [] } = (length > 0 && (await queue.readRecords?.({ kind: "named", names }))) || {};
+  const { records = [] } = (length > 0 && (await queue.readRecords({ kind: "named", names }))) || {};
   if (records.length < length) throw new Error("The broker lacks a page of the stream");
   const values = new Map(records.map(({ name, value }) => [name, value]));
   const paged = names.map((name) => JSON.parse(values.get(name) as string)).join("");

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { offers, type Verdict } from "../../broker.ts";
+import { isFullQueue, type Verdict } from "../../broker.ts";
 import type { JobView } from "../../loop/views.ts";
 import { isSameJob, type SideRequestDeps, type SideRequests } from "./side_requests.ts";
 
@@ -50,7 +50,7 @@ export class EarlyRetries {
   async #makeReady({ delivery }: JobView, { dueAt }: PutOffRetry): Promise<void> {
     const { platform, queue, state } = this.#deps;
     const isWorthwhile = (): boolean => dueAt - platform.now() > LEAST_GAIN_MS;
-    if (!isWorthwhile() || !offers(queue, "find") || !offers(queue, "runNow")) return;
+    if (!isWorthwhile() || !isFullQueue(queue)) return;
     const found = await this.#requests.send("find", () => queue.find(delivery.id, ["delayed"]));
     // Somebody may have run the job meanwhile. It then waits for the handler of that attempt.
     if (!found || !isSameJob(delivery, found) || found.attempts > delivery.attempt || !isWorthwhile()) return;

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Delivery, QueueRecord, RecordPage, RecordQuery, RecordQueue, Signal } from "../../broker.ts";
+import type { Delivery, FullQueue, QueueRecord, RecordPage, RecordQuery, Signal } from "../../broker.ts";
 import { visibleTo } from "../../job/customers.ts";
 import type { Write } from "../../job/pages.ts";
 import { hashOf } from "../../util/hash.ts";
@@ -68,7 +68,7 @@ function timeLeftMs(messages: readonly KeptMessage[], now: number): number {
 
 /** Replaces a run's messages by those that `change` returns. Returns false if another writer came first. */
 export async function changeKept(
-  queue: RecordQueue,
+  queue: FullQueue,
   id: string,
   { now, version }: { readonly now: number; readonly version: string },
   change: (messages: readonly KeptMessage[]) => readonly KeptMessage[],

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type ClearedState, supports } from "../../broker.ts";
+import { type ClearedState, isFullQueue } from "../../broker.ts";
 import { defaultSettings, queue as defineQueue } from "../../define/queue.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
 import { readSaved } from "../../job/saved.ts";
@@ -16,13 +16,13 @@ const SAMPLE = 200;
 
 /** Call before the clear. Returns the names of the queues that the runs wait for. */
 export async function queuesOfChildren(
-  { broker, queue, isWorkflow }: ControlTarget,
+  { queue, isWorkflow }: ControlTarget,
   states: readonly ClearedState[],
 ): Promise<Set<string>> {
   const names = new Set<string>();
-  if (isWorkflow === false || !supports(broker, "commit")) return names;
+  if (isWorkflow === false || !isFullQueue(queue)) return names;
   for (const state of states.filter((one) => one === "ready" || one === "delayed"))
-    for (const job of (await queue.peek?.(state, SAMPLE, { withBodies: false })) ?? [])
+    for (const job of await queue.peek(state, SAMPLE, { withBodies: false }))
       for (const { child } of readSaved(job.saved).awaits ?? []) if (child) names.add(child.queue);
   return names;
 }

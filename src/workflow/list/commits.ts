@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Delivery, PARENT_HEADER, supports, type Verdict } from "../../broker.ts";
+import { type Delivery, isFullBroker, PARENT_HEADER, supports, type Verdict } from "../../broker.ts";
 import { LISTED_HEADER, TAGS_HEADER } from "../../define/checked.ts";
 import { entryOf, firstPlace, placeAt, recordNamesOf, recordsOf } from "../../job/list/entries.ts";
 import { ACTS_ON, hasEnded } from "../../job/list/types.ts";
@@ -94,7 +94,7 @@ function isTimeToAsk({ broker, queue }: JobContext, record: string, now: number)
 /** Adds the change of the index to a verdict that no workflow has made, such as that for an invalid body. */
 export function withListing(context: JobContext, delivery: Delivery, verdict: Verdict): Verdict {
   const { isWorkflow, broker, queue, log } = context;
-  if (!isWorkflow && !(LISTED_HEADER in delivery.headers && supports(broker, "commit"))) return verdict;
+  if (!isWorkflow && !(LISTED_HEADER in delivery.headers && isFullBroker(broker))) return verdict;
   if (verdict.kind !== "ack" && verdict.kind !== "dead") return verdict;
   if (!isWorkflow) {
     const message = "The job has tags, but the list of runs drops it, because its queue has a plain handler";

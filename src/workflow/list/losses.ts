@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BrokerQueue, GroupRef, JobRef, PeekedJob, RecordPage } from "../../broker.ts";
+import type { FullQueue, GroupRef, JobRef, PeekedJob } from "../../broker.ts";
 import { tiesOf } from "../../job/groups/headers.ts";
 import { UnreadableJournalError } from "../../job/journal_faults.ts";
 import { readJournal } from "../../job/pages.ts";
@@ -20,11 +20,11 @@ import { newControls, unreadSignals } from "../journal/signals.ts";
 const MAX_NAMED_UNREAD = 10;
 
 interface LossesDeps {
-  readonly queue: BrokerQueue;
+  readonly queue: FullQueue;
   readonly send: Send;
   /** True to take the signals from the peek, which saves a request for each job. */
   readonly trustsPeek: boolean;
-  openToRead(name: string): Promise<BrokerQueue>;
+  openToRead(name: string): Promise<FullQueue>;
   report(id: string, message: string): void;
 }
 
@@ -59,14 +59,14 @@ export class Losses {
 
   async #ofGroup({ queue, id }: GroupRef): Promise<string | undefined> {
     const loss = `the whenDone job of group ${id} in queue ${queue}`;
-    const group = await this.#lookUp(loss, queue, async (opened) => (await opened.groups?.({ id }))?.[0]);
+    const group = await this.#lookUp(loss, queue, async (opened) => (await opened.groups({ id }))[0]);
     if (group === "unknown") return `perhaps ${loss}`;
     return group?.onDead === "wait" && group.onCancelled === "cancel" ? loss : undefined;
   }
 
   async #ofParent({ queue, id }: JobRef, child: PeekedJob): Promise<string | undefined> {
     const loss = `a child that job ${shownId(id)} of queue ${queue} needs to go on`;
-    const parent = await this.#lookUp(loss, queue, async (opened) => opened.find?.(id));
+    const parent = await this.#lookUp(loss, queue, async (opened) => opened.find(id));
     if (parent === "unknown") return `perhaps ${loss}`;
     return parent && needs(parent, child) ? loss : undefined;
   }
@@ -75,7 +75,7 @@ export class Losses {
   async #lookUp<T>(
     key: string,
     name: string,
-    read: (queue: BrokerQueue) => Promise<T>,
+    read: (queue: FullQueue) => Promise<T>,
   ): Promise<T | "unknown"> {
     const { queue, send, openToRead } = this.#deps;
     const call = async (): Promise<T> => read(name === queue.name ? queue : await openToRead(name));
@@ -86,12 +86,12 @@ export class Losses {
 
   async #unread(peeked: PeekedJob): Promise<string[]> {
     const { queue, send, trustsPeek } = this.#deps;
-    const job = trustsPeek ? peeked : await send("peek", async () => queue.find?.(peeked.id, ["dead"]));
+    const job = trustsPeek ? peeked : await send("peek", () => queue.find(peeked.id, ["dead"]));
     const saved = readSaved(job?.saved);
     const signals = withEarly(saved, job?.signals ?? []);
     if (signals.length === 0) return [];
     const journal = await readJournal(saved, (query) =>
-      send("readRecords", () => queue.readRecords?.(query) as Promise<RecordPage>),
+      send("readRecords", () => queue.readRecords(query)),
     ).then(
       ({ entries }) => new Journal(entries),
       (error) => (error instanceof UnreadableJournalError ? new Journal([]) : Promise.reject(error)),

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { JobState, QueueRecord, RecordQueue, RecordWrite } from "../../broker.ts";
+import type { FullQueue, JobState, QueueRecord, RecordWrite } from "../../broker.ts";
 import {
   AFTER_ALL_PLACES,
   placeOfEnd,
@@ -27,7 +27,7 @@ const ORDER_SLACK_MS = 1_000;
 const JOB_STATES = { failed: ["dead"], done: ["done"], unfinished: ["ready", "delayed", "held"] } as const;
 
 interface ListSweep {
-  readonly queue: RecordQueue;
+  readonly queue: FullQueue;
   readonly send: Send;
   /** Unix milliseconds. */
   readonly now: number;

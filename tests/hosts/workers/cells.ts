@@ -22,7 +22,11 @@ export const CELLS = {
     shortMs: 1000,
   },
   /** The adapter within an object, on the object's storage. */
-  "object's sqlite": { name: "sqlite", lacks: { waits: "its claims answer at once" }, shortMs: 1000 },
+  "object's sqlite": {
+    name: "sqlite",
+    lacks: { waits: "its claims answer at once", publish: "it would cost as much as a save" },
+    shortMs: 1000,
+  },
   /** The same from outside, through the object's stub. */
   "durable object": {
     name: "durable-object",
@@ -41,7 +45,10 @@ export const CELLS = {
   },
   postgres: {
     name: "postgres",
-    lacks: { waits: "a waiting claim would keep a connection and a transaction" },
+    lacks: {
+      waits: "a waiting claim would keep a connection and a transaction",
+      publish: "it would cost as much as a save",
+    },
     shortMs: 10_000,
   },
   nats: { name: "nats", lacks: NATS_LACKS, shortMs: 2000 },

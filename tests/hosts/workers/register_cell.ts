@@ -51,7 +51,7 @@ export function registerCell(name: CellName, start: (stack: AsyncDisposableStack
       results = new Map(answers.map((one) => [one.name, one]));
     }, CELL_TIMEOUT_MS);
 
-    const applying = cases.filter((one) => applies(one, { ...cell, start: neverStarted }));
+    const applying = cases.filter((one) => applies(one, { ...cell, isFull: true, start: neverStarted }));
     const expected = [
       "declares what it has, and no more",
       ...sampleOf(applying, stride).map((one) => one.name),

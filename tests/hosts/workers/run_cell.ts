@@ -11,7 +11,7 @@ import type { CaseResult, Cell } from "./cells.ts";
 
 /** Runs the applicable cases or a sample of them, and checks that the broker declares its capabilities. */
 export async function runCell(cell: Cell, stride: number, engine: EngineUnderTest): Promise<CaseResult[]> {
-  const harness: Harness = { ...cell, start: async () => engine };
+  const harness: Harness = { ...cell, isFull: true, start: async () => engine };
   const results: CaseResult[] = [];
   const attempt = async (name: string, run: () => Promise<void> | void) => {
     try {
