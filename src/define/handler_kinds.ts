@@ -4,29 +4,34 @@
  * @module
  */
 
-/** The value is true for a workflow, and false for a plain handler. */
-const kinds = new WeakMap<object, boolean>();
+/** Shared by a queue's definition and its copies. */
+export interface GivenHandlers {
+  /** `"workflow"` if any of them is one. Unset if the queue has none. */
+  kind?: "workflow" | "plain";
+}
 
-export function noteHandler(queue: object, isWorkflow: boolean): void {
-  kinds.set(queue, isWorkflow || kinds.get(queue) === true);
+/** Adds the field `givenHandlers` to a queue. It is not enumerable, because users print their queues. */
+export function withHandlers<Queue extends object>(queue: Queue, handlers: GivenHandlers | undefined): Queue {
+  return Object.defineProperty(queue, "givenHandlers", { value: handlers });
+}
+
+function handlersOf(queue: object): GivenHandlers | undefined {
+  return (queue as { readonly givenHandlers?: GivenHandlers }).givenHandlers;
 }
 
 /** True if the queue has a workflow, and false if it has a plain handler. Undefined if that is not known. */
 export function isWorkflow(queue: object): boolean | undefined {
   if ("callback" in queue) return "workflow" in queue;
   // Another process may have a workflow for a queue that has a plain handler here, as during a deploy.
-  return kinds.get(queue) || undefined;
+  return handlersOf(queue)?.kind === "workflow" || undefined;
 }
 
 /** True if this process has given the queue only plain handlers. */
 export function hasPlainHandler(queue: object): boolean {
-  return (isWorkflow(queue) ?? kinds.get(queue)) === false;
+  return isWorkflow(queue) === false || handlersOf(queue)?.kind === "plain";
 }
 
 /** Returns a copy of a queue, which has the same kind of handler. */
 export function copyOfQueue<Queue extends object>(queue: Queue, changes: Partial<Queue>): Queue {
-  const copy = { ...queue, ...changes };
-  const kind = kinds.get(queue);
-  if (kind !== undefined) kinds.set(copy, kind);
-  return copy;
+  return withHandlers({ ...queue, ...changes }, handlersOf(queue));
 }
