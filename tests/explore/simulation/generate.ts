@@ -97,7 +97,7 @@ function lacking(dice: Dice): Capability[] {
   if (dice.chance(0.3)) lacks.push("exchange");
   if (dice.chance(0.35)) lacks.push("wake");
   if (dice.chance(0.2)) lacks.push("abandon");
-  if (dice.chance(0.1)) lacks.push("sizes");
+  if (dice.chance(0.1)) lacks.push("memo");
   if (dice.chance(0.2)) lacks.push("fenced");
   return lacks;
 }

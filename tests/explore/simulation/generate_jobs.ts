@@ -4,11 +4,8 @@
  *
  * @module
  */
-import type { Capability } from "../../../src/broker.ts";
 import { Dice } from "./dice.ts";
 import type { Behaviour, FollowPlan, JobPlan, Plan } from "./plan.ts";
-
-const NEEDED: readonly Capability[] = ["save", "keepDone", "followUps", "otherQueues"];
 
 /** Half of the worlds have single jobs. */
 export function withSingleJobs(plan: Plan): Plan {
@@ -29,19 +26,6 @@ export function withSingleJobs(plan: Plan): Plan {
           hasCancels && dice.chance(0.3) ? dice.whole(0, dice.pick([5, 100, 1_000, 5_000])) : undefined,
       }),
     ),
-  };
-}
-
-/** Returns the plan without what the broker cannot do. */
-export function fittedTo(capabilities: ReadonlySet<Capability>, plan: Plan): Plan {
-  if (NEEDED.every((one) => capabilities.has(one))) return plan;
-  return {
-    ...plan,
-    queues: plan.queues.map((queue) => ({ ...queue, keepDone: false })),
-    jobs: plan.jobs.map(({ follows: _, cancelAfterMs: __, ...job }) => ({
-      ...job,
-      does: job.does.kind === "saves" ? { kind: "works", ms: job.does.ms, heeds: true } : job.does,
-    })),
   };
 }
 

@@ -4,11 +4,9 @@
  *
  * @module
  */
-import type { Capability, QueueRules, Rate } from "../../../src/broker.ts";
+import type { QueueRules, Rate } from "../../../src/broker.ts";
 import { Dice } from "./dice.ts";
 import type { JobPlan, Plan, QueuePlan, TendingPlan } from "./plan.ts";
-
-const NEEDED: readonly Capability[] = ["limits", "keys", "unique"];
 
 /** The share of the worlds that have limits. */
 const SHARE = 0.25;
@@ -48,9 +46,7 @@ export function withLimits(plan: Plan): Plan {
   return { ...plan, queues, jobs, tending };
 }
 
-/** Returns the plan without limits if the broker has none. */
-export function withoutLimits(capabilities: ReadonlySet<Capability>, plan: Plan): Plan {
-  if (!hasLimits(plan) || NEEDED.every((one) => capabilities.has(one))) return plan;
+export function withoutLimits(plan: Plan): Plan {
   return {
     ...plan,
     queues: plan.queues.map(({ rules: _, ...queue }) => queue),

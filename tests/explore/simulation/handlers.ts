@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { QueueRules, Rate } from "../../../src/broker.ts";
 import { jobFor } from "../../../src/define/enqueue_options.ts";
 import type { Job } from "../../../src/define/job.ts";
 import { type QueueHandler, queue } from "../../../src/define/queue.ts";
@@ -87,12 +88,18 @@ export function simulatedHandler(
     ...(plan.timeoutMs === undefined ? {} : { timeout: plan.timeoutMs }),
     ...(plan.keepDone ? { keepDone: {} } : {}),
     ...(plan.maxDead === undefined ? {} : { keepDead: { most: plan.maxDead } }),
-    ...(plan.rules ? { limits: plan.rules, keyOptional: true } : {}),
+    ...(plan.rules ? { limits: limitsOf(plan.rules), keyOptional: true } : {}),
   };
   const handle = (jobs: readonly Job<SimBody>[]) => run(jobs, plan, world, machine, watch);
   return plan.batchSize === 1
     ? definition.handle((job) => handle([job]), options)
     : definition.handleBatch(handle, { ...options, batchSize: plan.batchSize });
+}
+
+/** Returns the option `limits` that gives a queue these rules. */
+function limitsOf({ rate, perKey, ...rules }: QueueRules) {
+  const rateOf = (given: Rate | undefined) => given && { rate: { jobs: given.jobs, per: given.perMs } };
+  return { ...rules, ...rateOf(rate), ...(perKey && { perKey: { ...perKey, ...rateOf(perKey.rate) } }) };
 }
 
 /** Returns the definition with a `context` for the queues whose plans have a clean-up. */

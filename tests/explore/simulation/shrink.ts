@@ -36,7 +36,7 @@ export async function shrink(
 
 /** Yields plans without one part, the largest parts first. */
 function* smallerPlans(plan: Plan): Generator<Plan> {
-  if (hasLimits(plan)) yield withoutLimits(new Set(), plan);
+  if (hasLimits(plan)) yield withoutLimits(plan);
   yield* halves(plan, "jobs");
   yield* without(plan, "drains");
   yield* without(plan, "workers");

@@ -12,8 +12,6 @@ import { CronMember } from "./cron.ts";
 import { Door, type Tamper } from "./door.ts";
 import { checkFollowUps, checkResults, checkSuccesses } from "./end_checks.ts";
 import { fitsOneDrain } from "./fitting.ts";
-import { fittedTo } from "./generate_jobs.ts";
-import { withoutLimits } from "./generate_limits.ts";
 import { FIRST_WORKLOAD_SEED } from "./generate_workloads.ts";
 import { type HandlerWorld, nameOf, type SimBody } from "./handlers.ts";
 import type { LoopFault } from "./loop_fault.ts";
@@ -86,7 +84,7 @@ export class World implements HandlerWorld {
     const { base } = this;
     const engine =
       options.engine?.(base) ?? new MemoryBroker({ now: () => base.now(), wallNow: () => base.wallNow() });
-    this.plan = withoutLimits(engine.capabilities, fittedTo(engine.capabilities, plan));
+    this.plan = plan;
     this.#trace = options.trace;
     this.isCalm = plan.calmMs === 0 && plan.drains.length === 0 && plan.cron === undefined;
     this.isCalmCron = plan.calmMs === 0 && plan.cron !== undefined;
