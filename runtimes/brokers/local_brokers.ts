@@ -73,8 +73,7 @@ function valueIn(path: string, variable: string): string | undefined {
   if (!isPermitted({ name: "read", path })) return undefined;
   const line = new RegExp(`^[^\\w#]*(?:export +)?${variable}[ \t]*=[ \t"'\`]*([^\\s"'\`#]*)`, "gm");
   try {
-    // Windows PowerShell writes UTF-16, in which every other byte is zero.
-    return [...readFileSync(path, "utf8").replaceAll("\0", "").matchAll(line)].at(-1)?.[1];
+    return [...readFileSync(path, "utf8").matchAll(line)].at(-1)?.[1];
   } catch {
     return undefined;
   }

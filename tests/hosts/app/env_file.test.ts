@@ -58,7 +58,7 @@ async function errorWith(files, { env = {}, broker } = {}) {
 
 test.each([
   [".env sets EDDY_BROKER", { ".env": `A=1\r\nexport EDDY_BROKER = "postgres://me:secret@db/app"\r\n` }],
-  [".env sets EDDY_BROKER", { ".env": Buffer.from(`\ufeff${OTHER}`, "utf16le") }],
+  [".env sets EDDY_BROKER", { ".env": `\ufeff${OTHER}` }],
   [".env.local sets EDDY_BROKER", { ".env": "EDDY_BROKER=", ".env.local": OTHER }],
   [".env sets UPSTASH_REDIS_REST_URL", { ".env": "EDDY_BROKER=\nUPSTASH_REDIS_REST_URL=https://secret" }],
 ])("the default file is refused without showing the URL: %s", async (why, files) => {

@@ -4,7 +4,7 @@ import { eddy, IMPORT_EDDY, RUNTIMES, RunningCommand, START, scratch } from "./p
 
 const WORKER = `${IMPORT_EDDY}
   console.log(JSON.stringify([process.env.A, process.env.B, process.env.C]));
-  export default defineWorker({ queues: [queue("q").handle(() => {})] });`;
+  export const jobs = createJobs({ queues: [queue("q").handle(() => {})] });`;
 const FILES = { ".env": "A=env\nB=env\nC=$A", ".env.local": "B=local", one: "A=one\nB=one", two: "B=two" };
 
 describe.each([...RUNTIMES])("on %s", (runtime) => {
@@ -29,9 +29,9 @@ describe.each([...RUNTIMES])("on %s", (runtime) => {
     expect(await seen(FILES, ["--no-env-file"])).toEqual([null, null, null]);
   });
 
-  test.each(["utf8", "utf16le"] as const)("a file from Windows in %s", async (encoding) => {
+  test("a file from Windows", async () => {
     const text = `\ufeffA = "Müller #1" # note\r\nexport B=\${NONE:-x}\\$A\r\nC="1\\n2"\r\n`;
-    expect(await seen({ ".env": Buffer.from(text, encoding) })).toEqual(["Müller #1", "x$A", "1\n2"]);
+    expect(await seen({ ".env": text })).toEqual(["Müller #1", "x$A", "1\n2"]);
   });
 
   test("a reference to an unset variable gets a warning, without any part of the value", async () => {
@@ -44,13 +44,16 @@ describe.each([...RUNTIMES])("on %s", (runtime) => {
     expect(err).not.toContain("sword");
   });
 
-  test("a value in Windows-1252 gets a warning", async () => {
-    await using folder = await scratch({ ".env": Buffer.from("A=Müller", "latin1") });
+  test.each([
+    ["Latin-1", Buffer.from("A=Müller", "latin1")],
+    ["UTF-16", Buffer.from("\ufeffA=1", "utf16le")],
+  ])("a file in %s is refused", async (_, bytes) => {
+    await using folder = await scratch({ ".env": bytes });
     await using command = new RunningCommand([...START[runtime], "stats", "--broker=memory:"], {
       cwd: folder.path,
     });
     const { code, err } = await command.ended();
-    expect([code, err]).toEqual([0, expect.stringMatching(/^\.env is not valid UTF-8/)]);
+    expect([code, err]).toEqual([1, ".env is not UTF-8 text. Convert it to UTF-8\n"]);
   });
 
   test("a folder called .env is skipped", async () => {
