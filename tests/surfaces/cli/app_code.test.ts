@@ -15,6 +15,8 @@ const APP = {
   "src/plan.ts": "export enum Plan { Free, Pro }\nexport const same = <T>(value: T) => <T>value;",
   "src/user/index.ts": "export class User { constructor(public name: string) {} }\nexport type Id = string;",
   "src/welcome.tsx": "export const welcome = (name: string) => <b>Hello {name}</b>;",
+  "src/late.ts": 'export const mailer = async () => (await import("./mailer")).name;',
+  "src/mailer.ts": 'export const name = "mailer";',
   "src/prices.json": '{ "pro": 9 }',
 };
 
@@ -22,11 +24,11 @@ async function run(imports: string, value: string, manifest: object = { type: "m
   await using folder = await scratch({
     ...APP,
     "package.json": JSON.stringify(manifest),
-    "worker.ts": `import { defineWorker, queue } from "eddy";
+    "worker.ts": `import { createJobs, queue } from "eddy/app";
       ${imports}
       await 0;
       const queues = [queue("q").handle(async () => console.log(\`\${${value}}\`))];
-      export default defineWorker({ queues });`,
+      export const jobs = createJobs({ queues });`,
   });
   await symlink(ROOT, folder.file("node_modules/eddy"));
   await symlink(`${ROOT}/node_modules/hono`, folder.file("node_modules/hono"));
@@ -45,6 +47,14 @@ test.each([
   [".tsx", 'import { welcome } from "./src/welcome.tsx";', 'welcome("Ada")', "<b>Hello Ada</b>"],
   ["JSON", 'import prices from "./src/prices.json";', "prices.pro", "9"],
   ["an import in a handler", "", '(await import("@/welcome")).welcome("Bo")', "<b>Hello Bo</b>"],
+  [
+    "an import in a handler's own file",
+    'import { mailer } from "./src/late.ts";',
+    "await mailer()",
+    "mailer",
+  ],
+  ["import.meta.main", "", "import.meta.main", "false"],
+  ["all of import.meta", "const { url } = import.meta;", 'url.split("/").pop()', "worker.ts"],
 ])("%s", async (_, imports, value, printed) => {
   expect(await run(imports, value)).toBe(printed);
 });

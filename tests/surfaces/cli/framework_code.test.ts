@@ -11,9 +11,9 @@ async function printed(runtime: keyof typeof START, setup: string, value: string
     ...files,
     "node_modules/.keep": "",
     "package.json": "{}",
-    "worker.ts": `import { defineWorker, queue } from "eddy";
+    "worker.ts": `import { createJobs, queue } from "eddy/app";
       ${setup}
-      export default defineWorker({ queues: [queue("q").handle(() => console.log(String(${value})))] });`,
+      export const jobs = createJobs({ queues: [queue("q").handle(() => console.log(String(${value})))] });`,
   });
   await symlink(resolve(import.meta.dir, "../../.."), folder.file("node_modules/eddy"));
   await eddy(["enqueue", "q", "1", "--any-queue"], { cwd: folder.path });

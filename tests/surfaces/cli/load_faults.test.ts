@@ -29,10 +29,12 @@ test("an import without the file's extension is named on Deno", async () => {
   }
 });
 
-test.each(["node", "deno"] as const)("a syntax error is shown with its place on %s", async (runtime) => {
-  expect(await load(runtime, "const a = 1;\nconst b = ;")).toMatch(
-    /^Could not load worker\.ts: SyntaxError: Expression expected at (file:\/\/)?\/worker\.ts:2(:11)?\n/,
-  );
+test.each([
+  ["node", "ParseError: Unexpected token /worker.ts:2:10"],
+  ["deno", "SyntaxError: Expression expected at file:///worker.ts:2:11"],
+] as const)("a syntax error is shown with its place on %s", async (runtime, fault) => {
+  const [first] = (await load(runtime, "const a = 1;\nconst b = ;")).split("\n");
+  expect(first).toBe(`Could not load worker.ts: ${fault}`);
 });
 
 test("on Node, faults in code that has to be compiled name their file", async () => {
@@ -43,6 +45,11 @@ test("on Node, faults in code that has to be compiled name their file", async ()
     /^Could not load .*bad\.ts:2/,
   );
   expect(await load("node", 'enum A { B }\n\nthrow new Error("No key");')).toMatch(/No key\n.*worker\.ts:3/);
+});
+
+test("on Node, a stack names a file that uses import.meta.main", async () => {
+  const err = await load("node", 'if (!import.meta.main)\n  throw new Error("No key");');
+  expect(err).toMatch(/No key\n +at \/worker\.ts:2/);
 });
 
 test("on Node, a module that throws runs once", async () => {
