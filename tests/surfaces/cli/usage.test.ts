@@ -124,6 +124,9 @@ describe("invalid usage exits with 2, says what is wrong and points to --help", 
     [["stats", "--constructor"], "Unknown flag --constructor. Use one of "],
     [["drain", "--max-job", "5"], 'Unknown flag --max-job. Did you mean "--max-jobs"?'],
     [["drain", "--max", "5"], "Unknown flag --max. Use one of --max-time, --max-requests, --max-jobs\n"],
+    [["drain", "--max-ms", "5"], "Unknown flag --max-ms. Use --max-time, with a unit such as 500ms\n"],
+    [["enqueue", "emails", "{}", "--delay-ms=5"], "Unknown flag --delay-ms. Use --delay, with a unit"],
+    [["demo", "--broker", "memory:"], "Only `demo prefetch` takes --broker\n"],
     [["worker", "--port", "80"], 'Unknown flag --port. Did you mean "--http"?\n'],
     [
       ["stats", "--broker", "jobs/eddy.db"],
@@ -386,17 +389,19 @@ describe("a worker that cannot be loaded", () => {
       "throw new AggregateError([new RangeError('one'), new Error('two'), new Error('three')], 'hush');",
       "RangeError: one (and 2 more errors)\n",
     ],
+    ["export default (env) => ({});", "it exports no jobs. Write `export const jobs"],
     [
-      "export default (env) => { throw new TypeError('Cannot go: ' + env.EDDY_X); };",
-      "TypeError: Cannot go: here\n    at FOLDER/worker.ts:1:",
+      'import { queue } from "eddy"; queue("q");',
+      'Eddy has no defineWorker, and no entry "eddy". Import from',
+    ],
+    [
+      'import { defineWorker } from "eddy/app"; export default defineWorker({});',
+      'Eddy has no defineWorker, and no entry "eddy". Import from "eddy/app", and write `export const jobs = createJobs({ queues })`\n',
     ],
   ])("%s", async (source, text) => {
     await using folder = await scratch();
     await writeFile(folder.file("worker.ts"), source);
-    const { code, err } = await eddy(["drain", "--broker", "memory:"], {
-      cwd: folder.path,
-      env: { EDDY_X: "here" },
-    });
+    const { code, err } = await eddy(["drain", "--broker", "memory:"], { cwd: folder.path });
     expect(code).toBe(1);
     expect(err).toStartWith(`Could not load worker.ts: ${text.replace("FOLDER", folder.path)}`);
   });
@@ -408,7 +413,9 @@ describe("a worker that cannot be loaded", () => {
     await using folder = await scratch();
     await writeFile(folder.file("worker.ts"), "await new Promise(() => {}); export default 1;");
     await using drain = startEddy(["drain", "--broker", "memory:"], { cwd: folder.path });
-    await drain.complains(/Still loading worker\.ts after 5 s: an `await` in it has not finished/);
+    await drain.complains(
+      /Still loading worker\.ts after 5 s: it imports much code, or an `await` in it has not finished/,
+    );
     drain.signal(signal);
     const ended = await drain.exited();
     expect([ended.code, ended.out]).toEqual([code, ""]);
