@@ -21,7 +21,7 @@ const JOBS = [
 const worker = (...queues: string[]) => `${IMPORT_EDDY}
 import { order } from ${JSON.stringify(DEPLOYED)};
 const step = () => process.exit(9);
-export default defineWorker({ queues: [${queues.join()}] });`;
+export const jobs = createJobs({ queues: [${queues.join()}] });`;
 
 const FILES = {
   "renamed.ts": worker(

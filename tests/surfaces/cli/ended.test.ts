@@ -5,7 +5,7 @@
 import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
 import { DENO } from "../../hosts/deno/process.ts";
-import { RunningCommand, scratch } from "./process.ts";
+import { IMPORT_EDDY, RunningCommand, scratch } from "./process.ts";
 import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
@@ -22,9 +22,9 @@ const RUNTIMES: Readonly<Record<string, readonly string[]>> = {
 };
 
 function moduleOf(handler: string, top = ""): string {
-  return `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
+  return `${IMPORT_EDDY}
     ${top}
-    export default defineWorker({ queues: [queue("q").handle(async (job) => { ${handler} })] });`;
+    export const jobs = createJobs({ queues: [queue("q").handle(async (job) => { ${handler} })] });`;
 }
 
 async function ended(start: readonly string[], command: string, module: string, log: readonly string[] = []) {

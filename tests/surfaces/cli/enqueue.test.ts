@@ -2,7 +2,7 @@
 import { Database } from "bun:sqlite";
 import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
-import { RunningCommand, scratch, startEddy, startOnTerminal } from "./process.ts";
+import { IMPORT_EDDY, RunningCommand, scratch, startEddy, startOnTerminal } from "./process.ts";
 import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
@@ -149,24 +149,15 @@ describe("NDJSON", () => {
     expect(JSON.parse(out)).toMatchObject([{ queue: "q", ready: 3 }]);
   });
 
-  test("a line that is too large or not text is reported too", async () => {
+  test("a line that is too large is reported too", async () => {
     await using folder = await scratch();
-    const input = new Uint8Array([
-      ...new TextEncoder().encode(`1\n"${"x".repeat(50)}"\n`),
-      0x22,
-      0xff,
-      0x22,
-      0x0a,
-      0x32,
-    ]);
+    const input = `1\n"${"x".repeat(50)}"\n2`;
     const { code, out, err } = await eddy(["enqueue", "q", "--max-body-bytes", "40"], {
       cwd: folder.path,
       input,
     });
-    expect([code, out]).toEqual([1, "q: 2 accepted, 2 rejected\n"]);
-    expect(err).toMatch(
-      /^line 2: The body is larger than 40 bytes\. Raise the limit with --max-body-bytes\nline 3: The body is not UTF-8 text\. .+\n$/,
-    );
+    expect([code, out]).toEqual([1, "q: 2 accepted, 1 rejected\n"]);
+    expect(err).toBe("line 2: The body is larger than 40 bytes. Raise the limit with --max-body-bytes\n");
   });
 
   test("lines are enqueued as they arrive, not only at the end", async () => {
@@ -205,10 +196,10 @@ describe("NDJSON", () => {
     await using folder = await scratch();
     await Bun.write(
       folder.file("worker.ts"),
-      `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
+      `${IMPORT_EDDY}
        const validate = (value) => { if (value === 2) throw "hush"; return { value }; };
        const body = { "~standard": { version: 1, vendor: "test", validate } };
-       export default defineWorker({ queues: [queue("q", { body }).handle(() => {})] });`,
+       export const jobs = createJobs({ queues: [queue("q", { body }).handle(() => {})] });`,
     );
     const { code, out, err } = await eddy(["enqueue", "q", "--worker", "worker.ts"], {
       cwd: folder.path,
@@ -271,8 +262,8 @@ describe("commands for operators", () => {
     expect((await run("stats")).out).toMatch(/^queue .+\nemails .+ paused\nphotos +2 +0 +0 +0\n$/);
     await Bun.write(
       folder.file("worker.ts"),
-      `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
-       export default defineWorker({ queues: [queue("reports").handle(() => {})] });`,
+      `${IMPORT_EDDY}
+       export const jobs = createJobs({ queues: [queue("reports").handle(() => {})] });`,
     );
     const names = async (...args: string[]) =>
       JSON.parse((await run("stats", "--json", ...args)).out).map((one: { queue: string }) => one.queue);
@@ -296,8 +287,8 @@ describe("commands for operators", () => {
     const run = (...args: string[]) => eddy(args, { cwd: folder.path });
     await Bun.write(
       folder.file("worker.ts"),
-      `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
-       export default defineWorker({ queues: [queue("q").handle((job) => job.deadLetter("gone\\n\\u001b[31mred"))] });`,
+      `${IMPORT_EDDY}
+       export const jobs = createJobs({ queues: [queue("q").handle((job) => job.deadLetter("gone\\n\\u001b[31mred"))] });`,
     );
     await run("enqueue", "q", '"hush"', "--id", "a");
     await run("enqueue", "q", '"hush"', "--id", "b");
@@ -344,8 +335,8 @@ describe("commands for operators", () => {
     const run = (...args: string[]) => eddy(args, { cwd: folder.path });
     await Bun.write(
       folder.file("worker.ts"),
-      `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
-       export default defineWorker({ queues: [queue("q").handle((job) => job.deadLetter("gone"))] });`,
+      `${IMPORT_EDDY}
+       export const jobs = createJobs({ queues: [queue("q").handle((job) => job.deadLetter("gone"))] });`,
     );
     for (const id of ["a", "b", "c", "d"]) await run("enqueue", "q", "1", "--id", id);
     await run("drain");

@@ -1,16 +1,14 @@
 /** Tests the commands about a single job: `job`, `cancel` and `run-now`, and jobs that expire. */
 import { beforeAll, describe, expect, test } from "bun:test";
-import { resolve } from "node:path";
 import * as v from "valibot";
 import { rowsOf } from "../../../runtimes/cli/commands/job.ts";
 import { DURATION } from "../../../runtimes/cli/input/flags.ts";
 import type { JobDetails } from "../../../src/producer/single_jobs.ts";
 import { shownDuration } from "../../../src/util/duration_text.ts";
-import { eddy, scratch } from "./process.ts";
+import { eddy, IMPORT_EDDY, scratch } from "./process.ts";
 
-const ROOT = resolve(import.meta.dir, "../../..");
 const WORKER = `
-  import { defineWorker, queue } from "${ROOT}/src/mod.ts";
+  ${IMPORT_EDDY}
   const images = queue("images").handle(async (job) => {
     job.progress({ percent: 50 });
     job.note("half-way");
@@ -18,7 +16,7 @@ const WORKER = `
     if (job.body === "bad") throw new TypeError("no luck");
     return { size: 7 };
   }, { keepDone: {}, maxAttempts: 1 });
-  export default defineWorker({ queues: [images] });`;
+  export const jobs = createJobs({ queues: [images] });`;
 
 let folder: Awaited<ReturnType<typeof scratch>>;
 const run = (...args: string[]) => eddy(args, { cwd: folder.path });

@@ -20,8 +20,11 @@ export const START = {
 };
 export const RUNTIMES = ["bun", "node", "deno"] as const;
 
+/** The module that a worker's file imports in place of `eddy/app`. */
+export const EDDY_SOURCE = join(import.meta.dir, "eddy_source.mjs");
+
 /** The first line of a worker's file. */
-export const IMPORT_EDDY = `import { defineWorker, queue } from ${JSON.stringify(join(ROOT, "src/mod.ts"))};`;
+export const IMPORT_EDDY = `import { createJobs, queue } from ${JSON.stringify(EDDY_SOURCE)};`;
 
 /** The time limit for a line or an end, in milliseconds. */
 const PATIENCE_MS = 90_000;

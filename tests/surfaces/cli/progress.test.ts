@@ -6,7 +6,7 @@ import { MemoryBroker } from "../../../adapters/memory.ts";
 import type { Io } from "../../../runtimes/cli/output/io.ts";
 import { bar, progressBar, showingProgress, steadyProgress } from "../../../runtimes/cli/output/progress.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
-import { eddy, scratch, startOnTerminal } from "./process.ts";
+import { eddy, IMPORT_EDDY, scratch, startOnTerminal } from "./process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 
@@ -67,8 +67,8 @@ test("drain shows how many of the ready jobs are done", async () => {
   await using folder = await scratch();
   await Bun.write(
     folder.file("worker.ts"),
-    `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
-     export default defineWorker({ queues: [queue("q").handle(() => {})] });`,
+    `${IMPORT_EDDY}
+     export const jobs = createJobs({ queues: [queue("q").handle(() => {})] });`,
   );
   await eddy(["enqueue", "q", "1", "2", "3"], { cwd: folder.path });
   const call = `'${process.execPath}' '${join(ROOT, "runtimes/bun/main.ts")}' drain`;

@@ -1,17 +1,14 @@
 /** Tests a broker that refuses a running worker. This is reported once for all queues. */
 import { expect, test } from "bun:test";
 import { renameSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { eddy, scratch, startEddy } from "./process.ts";
-
-const ROOT = resolve(import.meta.dir, "../../..");
+import { eddy, IMPORT_EDDY, scratch, startEddy } from "./process.ts";
 
 test("a worker of three queues reports once that its file was removed", async () => {
   await using folder = await scratch();
   await Bun.write(
     folder.file("worker.ts"),
-    `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
-     export default defineWorker({ queues: ["a", "b", "c"].map((name) => queue(name).handle(() => {})) });`,
+    `${IMPORT_EDDY}
+     export const jobs = createJobs({ queues: ["a", "b", "c"].map((name) => queue(name).handle(() => {})) });`,
   );
   await using worker = startEddy(["worker"], { cwd: folder.path });
   await worker.outputs(/Ready/);
@@ -30,8 +27,8 @@ test("a drain reports it too", async () => {
   await Bun.write(
     folder.file("worker.ts"),
     `import { renameSync } from "node:fs";
-     import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
-     export default defineWorker({ queues: [queue("a").handle(() => renameSync("eddy.sqlite", "moved.sqlite"))] });`,
+     ${IMPORT_EDDY}
+     export const jobs = createJobs({ queues: [queue("a").handle(() => renameSync("eddy.sqlite", "moved.sqlite"))] });`,
   );
   await eddy(["enqueue", "a", "1"], { cwd: folder.path });
   const { code, out, err } = await eddy(["drain"], { cwd: folder.path });

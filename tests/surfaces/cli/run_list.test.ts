@@ -18,7 +18,7 @@ const WORKER = `${IMPORT_EDDY}
   }, options);
   const asks = queue("asks").workflow((run) => run.waitFor("answer"), options);
   const others = queue("others").workflow((run) => run.sleep("rest", "3d"), options);
-  export default defineWorker({ queues: [orders, asks, others, queue("plain").handle(() => {})] });`;
+  export const jobs = createJobs({ queues: [orders, asks, others, queue("plain").handle(() => {})] });`;
 const STEP = "it's \x1b[1m";
 
 describe.each(["a broker", "the API"])("through %s", (way) => {

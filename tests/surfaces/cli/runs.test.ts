@@ -10,7 +10,7 @@ const WORKER = `${IMPORT_EDDY}
     await run.sleep("rest", "1d");
     return new Set([7n]);
   }, { pollMs: { min: 5, max: 20 } });
-  export default defineWorker({ queues: [orders] });`;
+  export const jobs = createJobs({ queues: [orders] });`;
 
 test.each(["a broker", "the API"])("through %s", async (way) => {
   await using folder = await scratch({ "worker.ts": WORKER });

@@ -1,15 +1,15 @@
 /** Tests the command `schedules`. */
 import { beforeAll, expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { scratch } from "./process.ts";
+import { IMPORT_EDDY, scratch } from "./process.ts";
 import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const WORKER = `
-  import { defineWorker, queue } from "${ROOT}/src/mod.ts";
+  ${IMPORT_EDDY}
   import { cron, every, schedules } from "${ROOT}/src/schedules/mod.ts";
   const reports = queue("reports");
-  export default defineWorker({
+  export const jobs = createJobs({
     queues: [reports.handle(() => {}), queue("others").handle(() => {})],
     schedules: schedules(
       cron("daily", "0 3 * * *", reports, {}, { timeZone: "Europe/Berlin" }),

@@ -5,7 +5,7 @@ import { closeSync, existsSync, openSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { DENO } from "../../hosts/deno/process.ts";
 import { NODE } from "../../hosts/node/process.ts";
-import { eddy, RunningCommand, scratch, startEddy } from "./process.ts";
+import { eddy, IMPORT_EDDY, RunningCommand, scratch, startEddy } from "./process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const MAIN = join(ROOT, "runtimes/bun/main.ts");
@@ -22,8 +22,8 @@ test("a stop signal ends a worker whose output nobody reads", async () => {
   const done = folder.file("done");
   await Bun.write(
     folder.file("worker.ts"),
-    `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
-     export default defineWorker({ queues: [queue("q").handle(async (job) => {
+    `${IMPORT_EDDY}
+     export const jobs = createJobs({ queues: [queue("q").handle(async (job) => {
        for (let n = 0; n < 1_000; n += 1) job.log.info("x".repeat(1_000));
        await Bun.write(${JSON.stringify(done)}, "");
      })] });`,
@@ -133,7 +133,8 @@ describe("an unexpected error is shown with", () => {
       folder.file("worker.ts"),
       `import { readFileSync } from "node:fs";
        class Odd extends Error {}
-       export default { kind: "eddy-worker", get queues() { ${thrown} } };`,
+       const definition = { get queues() { ${thrown} } };
+       export const jobs = { kind: "eddy-jobs", worker: () => definition, brokerOption() {}, partitionsOption() {} };`,
     );
     const { code, err } = await eddy(["stats", "--broker", "memory:"], { cwd: folder.path });
     expect(code).toBe(1);

@@ -7,7 +7,7 @@ import type { QueueReport } from "../../../src/http/monitoring/queue_reports.ts"
 import type { QueueStats } from "../../../src/worker/events.ts";
 import { DENO } from "../../hosts/deno/process.ts";
 import { NODE } from "../../hosts/node/process.ts";
-import { RunningCommand, scratch, startEddy, startOnTerminal } from "./process.ts";
+import { IMPORT_EDDY, RunningCommand, scratch, startEddy, startOnTerminal } from "./process.ts";
 import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
@@ -201,8 +201,8 @@ describe("without a terminal", () => {
     await eddy(["enqueue", "emails", "1"], at);
     await Bun.write(
       folder.file("worker.ts"),
-      `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
-       export default defineWorker({ queues: [queue("photos").handle(() => {})] });`,
+      `${IMPORT_EDDY}
+       export const jobs = createJobs({ queues: [queue("photos").handle(() => {})] });`,
     );
     await using top = startEddy(["top", ...SOON], at);
     await top.outputs(/\nphotos +not created yet\n/);
@@ -220,9 +220,9 @@ describe("with --url", () => {
     await using folder = await scratch();
     await Bun.write(
       folder.file("worker.ts"),
-      `import { defineWorker, queue } from "${join(ROOT, "src/mod.ts")}";
+      `${IMPORT_EDDY}
        const handler = () => {};
-       export default defineWorker({ queues: [queue("emails").handle(handler), queue("photos").handle(handler)] });`,
+       export const jobs = createJobs({ queues: [queue("emails").handle(handler), queue("photos").handle(handler)] });`,
     );
     const env = { EDDY_HTTP_TOKEN: TOKEN };
     await using worker = startEddy(["worker", "--http", "0"], { cwd: folder.path, env });

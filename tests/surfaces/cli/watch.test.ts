@@ -7,8 +7,8 @@ const WORKER = `${IMPORT_EDDY}
   const handler = queue("q").handle(async (job) => {
     console.log("run", version, process.env.WORD, "attempt=" + job.attempt);
     await new Promise((_, reject) => job.signal.addEventListener("abort", () => reject(job.signal.reason)));
-  }, { leaseMs: 600_000 });
-  export default defineWorker({ queues: [handler], graceMs: 10 });`;
+  }, { lease: 600_000 });
+  export const jobs = createJobs({ queues: [handler], grace: 10 });`;
 
 test.each([...RUNTIMES])("--watch on %s hands a running job to the new code", async (runtime) => {
   await using folder = await scratch({
