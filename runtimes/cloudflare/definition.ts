@@ -1,5 +1,5 @@
 /**
- * The worker of an invocation.
+ * The option `definition` of `queueObject` and `createQueueHandler`.
  *
  * @module
  */
@@ -7,18 +7,12 @@
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 
-/** A worker, or a function from the Worker's bindings to one. The default export of a worker file fits. */
-export type DefinitionSource<Env> = WorkerDefinition | ((env: Env) => WorkerDefinition);
+/** `jobs.worker`, or what it returns. */
+export type DefinitionSource = WorkerDefinition | (() => WorkerDefinition);
 
-/**
- * Returns the worker for these bindings.
- *
- * @throws {TypeError} if it is not a worker.
- */
-export function definitionOf<Env>(source: DefinitionSource<Env>, env: Env): WorkerDefinition {
-  const definition = typeof source === "function" ? source(env) : source;
+/** @throws {InvalidOptionError} if the source is neither. */
+export function definitionOf(source: DefinitionSource): WorkerDefinition {
+  const definition = typeof source === "function" ? source() : source;
   if (definition?.kind === "eddy-worker") return definition;
-  throw new InvalidOptionError(
-    "Invalid definition: expected a worker's definition, or a function that returns it at once. Import it from the worker's file",
-  );
+  throw new InvalidOptionError("Invalid definition: expected jobs.worker");
 }

@@ -7,31 +7,23 @@
 
 import type { Broker } from "../../src/broker.ts";
 import { defaultSettings } from "../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { InvalidOptionError, isEddyError, messageOf } from "../../src/errors.ts";
 import { closeAfter } from "../../src/job/streams/close_after.ts";
 import type { LogSink } from "../../src/log.ts";
-import type { Platform, PlatformLimits } from "../../src/platform.ts";
+import type { Platform } from "../../src/platform.ts";
 import { survey } from "../../src/worker/drain/survey.ts";
-import { consoleLog } from "../platform/cloudflare/console_log.ts";
 import { invocationCount } from "../platform/cloudflare/invocation_requests.ts";
 import type { WorkersPlan, WorkersTrigger } from "../platform/cloudflare/limits.ts";
 import { workersPlatform } from "../platform/cloudflare.ts";
-import { type DefinitionSource, definitionOf } from "./definition.ts";
 import type { InvocationContext } from "./types.ts";
 
-export interface InvocationOptions<Env> {
-  readonly definition: DefinitionSource<Env>;
-  /**
-   * Connects to the broker for one invocation, which closes it: `(env) => new RedisBroker({ url: env.…,
-   * token: env.… })`.
-   */
-  readonly broker: (env: Env, platform: Platform) => Broker | Promise<Broker>;
-  /** The account's plan. Default `"free"`. */
-  readonly plan?: WorkersPlan;
-  /** Replaces some limits of an invocation. */
-  readonly limits?: Partial<PlatformLimits>;
-  /** Receives log lines. Default: prints JSON to the console. */
-  readonly log?: LogSink;
+export interface InvocationOptions {
+  definition(): WorkerDefinition;
+  /** Connects to the broker for one invocation, which closes it. */
+  broker(platform: Platform): Promise<Broker>;
+  readonly plan: WorkersPlan;
+  readonly log: LogSink;
 }
 
 /** Says where the variables of a Worker are. */
@@ -39,23 +31,22 @@ export const WHERE_TO_SET =
   "On your machine, the Worker's variables are in the file .dev.vars. After a deploy, set them with `npx wrangler secret put NAME`";
 
 /** Serves the invocations of one Worker. */
-export class Invocations<Env> {
+export class Invocations {
   readonly log: LogSink;
-  readonly #options: InvocationOptions<Env>;
+  readonly #options: InvocationOptions;
   #hasSchedules = false;
   /** The queues whose schedules were added in this isolate. */
   readonly #scheduled = new Set<string>();
 
-  constructor(options: InvocationOptions<Env>) {
-    this.log = options.log ?? consoleLog;
+  constructor(options: InvocationOptions) {
+    this.log = options.log;
     this.#options = options;
   }
 
   platform(ctx: InvocationContext, trigger: WorkersTrigger): Platform {
-    const { plan = "free", limits } = this.#options;
     const count = invocationCount();
     return Object.freeze({
-      ...workersPlatform({ ctx, trigger, plan, limits }),
+      ...workersPlatform({ ctx, trigger, plan: this.#options.plan }),
       invocationRequests: () => count.made,
     });
   }
@@ -65,8 +56,8 @@ export class Invocations<Env> {
    *
    * @throws {InvalidOptionError} if the broker's options cannot be used.
    */
-  async withBroker<T>(env: Env, platform: Platform, work: (broker: Broker) => Promise<T>): Promise<T> {
-    const broker = await this.#connect(env, platform);
+  async withBroker<T>(platform: Platform, work: (broker: Broker) => Promise<T>): Promise<T> {
+    const broker = await this.#connect(platform);
     const count = invocationCount();
     const others = count.made - broker.requests;
     try {
@@ -77,9 +68,9 @@ export class Invocations<Env> {
     }
   }
 
-  async #connect(env: Env, platform: Platform): Promise<Broker> {
+  async #connect(platform: Platform): Promise<Broker> {
     try {
-      return await this.#options.broker(env, platform);
+      return await this.#options.broker(platform);
     } catch (error) {
       if (!isEddyError(error) || error.code !== "invalid-option") throw error;
       throw new InvalidOptionError(
@@ -93,13 +84,13 @@ export class Invocations<Env> {
    * not run before somebody calls it. Never rejects: a failure is logged, and the next invocation goes on.
    * Call it after the invocation's own work, because many queues can use up its requests.
    */
-  async addSchedules(env: Env, platform: Platform, onAdded?: () => void): Promise<void> {
+  async addSchedules(platform: Platform, onAdded?: () => void): Promise<void> {
     if (this.#hasSchedules) return;
     this.#hasSchedules = true;
     try {
-      const { schedules, queues } = definitionOf(this.#options.definition, env);
+      const { schedules, queues } = this.#options.definition();
       if (schedules === undefined) return;
-      await this.withBroker(env, platform, async (broker) => {
+      await this.withBroker(platform, async (broker) => {
         const context = { broker, platform, log: this.log };
         const scheduled = queues.filter(({ handler }) => schedules.queues.includes(handler.queue.name));
         // Isolates that live for one invocation must not all begin with the same queues.

@@ -1,6 +1,6 @@
 /**
- * Eddy on Cloudflare Workers: entry points of a Worker, a queue and a consumer in Durable Objects, and the
- * Platform.
+ * The parts for Cloudflare Workers that `createJobs` does not cover: Durable Objects of your own, and
+ * Cloudflare Queues.
  *
  * Loads only in the Workers runtime, because Durable Objects extend its class.
  *
@@ -12,7 +12,6 @@ export type { DefinitionSource } from "./definition.ts";
 export type { ObjectAnswer, ObjectCall, QueueObjectStub } from "./objects/queue/protocol.ts";
 export { DurableObjectBroker, type DurableObjectBrokerOptions } from "./objects/queue/remote_broker.ts";
 export { type QueueObjectClass, type QueueObjectOptions, queueObject } from "./objects/queue_object.ts";
-export type { GapOptions } from "./objects/shared/poll_gaps.ts";
 export { CloudflareQueues } from "./queues/broker.ts";
 export { createQueueHandler, type QueueHandlerOptions } from "./queues/handler.ts";
 export type { RetentionOptions } from "./queues/retention.ts";

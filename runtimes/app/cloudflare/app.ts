@@ -1,5 +1,5 @@
 /**
- * The parts that both builds of `eddy/app` for Workers share: `workers.ts`, and `workers_nats.ts`.
+ * The parts that both builds of `eddy/app` for Workers share: `cloudflare.ts` and `workers_nats.ts`.
  *
  * @module
  */

@@ -38,23 +38,18 @@ export function createDashboard(jobs: BaseJobs, options: WorkersDashboardOptions
 }
 
 export function routeWithFiles(jobs: BaseJobs, files: Hono, options: DashboardOptions): RouteHandler {
-  const apiOf = (host: WorkersHost, { token, readToken }: Tokens): RouteHandler => {
+  const apiOf = (host: WorkersHost, tokens: Tokens): RouteHandler => {
     const runsIn = drainsOf(host.settings) ? "EDDY_DRAINS" : namespaceOf(host.settings) && "EDDY_QUEUE";
     const objects = runsIn === "EDDY_DRAINS" ? host.settings.objects : undefined;
-    const api = httpApi(
-      {
-        ...host.options,
-        definition: () => ({ ...host.settings.worker(host.env), runsIn, objects }),
-        dashboard: files,
-        token: () => token,
-        readToken: () => readToken,
-      },
-      {
-        changed: (queue, isReady) => host.poke?.({ queue, isReady }),
-        inspect: (...args) => checkDrains(host.settings, ...args),
-      },
-    );
-    return (request) => api(request, host.env, ctx);
+    const api = httpApi({
+      ...host.options,
+      ...tokens,
+      definition: () => ({ ...host.settings.worker(host.env), runsIn, objects }),
+      dashboard: files,
+      changed: (queue, isReady) => host.poke?.({ queue, isReady }),
+      inspect: (...args) => checkDrains(host.settings, ...args),
+    });
+    return (request) => api(request, ctx);
   };
   return dashboardRoute(partsOf(jobs).host, apiOf, options);
 }

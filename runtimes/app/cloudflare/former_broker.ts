@@ -7,7 +7,7 @@
 import { OBJECT_BROKER } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import type { Platform } from "../../../src/platform.ts";
-import { env, type WorkersHost } from "./host.ts";
+import type { WorkersHost } from "./host.ts";
 
 const SKIP_REASON =
   "Skipped an occurrence: the schedule is in a Durable Object, but this Worker now has another broker. " +
@@ -38,7 +38,7 @@ export function withSchedulesWhileUsed(
 /** Returns undefined if the host has no usable broker, which its own invocations report. */
 async function usesObjects({ options }: WorkersHost, platform: Platform): Promise<boolean | undefined> {
   try {
-    const broker = await options.broker(env, platform);
+    const broker = await options.broker(platform);
     platform.keepAlive(broker.close());
     return broker.name === OBJECT_BROKER;
   } catch {

@@ -15,6 +15,7 @@ import { type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.t
 import { type InvocationOptions, Invocations } from "../../cloudflare/invocations.ts";
 import { DurableObjectBroker } from "../../cloudflare/objects/queue/remote_broker.ts";
 import type { InvocationContext, ObjectNamespace } from "../../cloudflare/types.ts";
+import { consoleLog, harmless } from "../../platform/cloudflare/console_log.ts";
 import { onlyBindings } from "../../platform/cloudflare/env_context.ts";
 import { workersLimits } from "../../platform/cloudflare/limits.ts";
 import { asBrokerCall } from "../../platform/cloudflare/request_meter.ts";
@@ -23,7 +24,6 @@ import { DRAIN_MS, type Host, type HostDrainOptions } from "../host.ts";
 import type { Settings, Variables } from "../options/options.ts";
 import { objectPrefix, variablesIn } from "../options/partitions.ts";
 import { brokerWarnings } from "../warnings/broker.ts";
-import { appLog } from "./app_log.ts";
 
 /** Cloudflare ends an invocation 30 seconds after its response. */
 const BACKGROUND_MS = 25_000;
@@ -46,7 +46,7 @@ export type ConnectUrl = (
 
 export interface WorkersHost extends Host {
   readonly settings: Settings;
-  readonly options: InvocationOptions<Variables>;
+  readonly options: InvocationOptions;
 }
 
 export const env = bindings as Variables;
@@ -56,19 +56,20 @@ export const ctx: InvocationContext = { waitUntil };
 export function workersHost(
   settings: Settings,
   connectUrl: ConnectUrl,
-  Serving: new (options: InvocationOptions<Variables>) => Invocations<Variables> = Invocations,
+  Serving: new (options: InvocationOptions) => Invocations = Invocations,
 ): WorkersHost {
-  const { plan, worker: definition, hasWorker } = settings;
+  const { plan, hasWorker } = settings;
+  const definition = () => settings.worker(env);
   const options = {
     definition,
     plan,
-    log: appLog(settings, env),
-    broker: (_: Variables, platform: Platform) => connect(settings, platform, connectUrl),
+    log: harmless(settings.log ?? consoleLog),
+    broker: (platform: Platform) => connect(settings, platform, connectUrl),
   };
   const invocations = new Serving(options);
   const withPorts: Host["withPorts"] = (work) => {
     const platform = invocations.platform(ctx, "request");
-    return asBrokerCall(() => invocations.withBroker(env, platform, (broker) => work({ broker, platform })));
+    return asBrokerCall(() => invocations.withBroker(platform, (broker) => work({ broker, platform })));
   };
   const drainNow = (
     given: HostDrainOptions = {},
@@ -77,7 +78,7 @@ export function workersHost(
   ): Promise<DrainReport> => {
     const budget = { ...settings.budget, ...given.budget, maxTime: given.budget?.maxTime ?? DRAIN_MS };
     return withPorts(async (ports) => {
-      const worker = definition(env);
+      const worker = definition();
       const drain = (): ReturnType<typeof via> =>
         via(worker, { ...given, ...ports, budget }, { isBackground });
       // Without `nodejs_compat`, the loop cannot leave the request's context for single calls.
@@ -95,7 +96,7 @@ export function workersHost(
       resolve(new Producer({ ...ports, log: settings.log, requestTimeoutMs: settings.requestTimeoutMs }));
       await Promise.allSettled(calls);
       if (hasWorker && drainsOf(settings) === undefined)
-        ports.platform.keepAlive(invocations.addSchedules(env, ports.platform));
+        ports.platform.keepAlive(invocations.addSchedules(ports.platform));
     }).catch(reject);
     // A later call may belong to another invocation. This comes last: loading a Node module runs microtasks.
     queueMicrotask(() => (shared = undefined));
@@ -129,9 +130,9 @@ export function workersHost(
     },
     async scheduled(event, via = hostedDrain) {
       const platform = invocations.platform(ctx, "cron");
-      if (namespaceOf(settings) !== undefined) return await invocations.addSchedules(env, platform);
-      const report = await invocations.withBroker(env, platform, (broker) =>
-        via(definition(env), { broker, platform, budget: settings.budget }, { countsLeft: false }),
+      if (namespaceOf(settings) !== undefined) return await invocations.addSchedules(platform);
+      const report = await invocations.withBroker(platform, (broker) =>
+        via(definition(), { broker, platform, budget: settings.budget }, { countsLeft: false }),
       );
       invocations.log("info", "Drained", {
         cron: event?.cron ?? "",

@@ -16,12 +16,11 @@ import type {
 } from "../../cloudflare/objects/queue/protocol.ts";
 import { type QueueObjectOptions, queueObject } from "../../cloudflare/objects/queue_object.ts";
 import type { ObjectContext, ObjectId, ObjectInstance, ObjectNamespace } from "../../cloudflare/types.ts";
-import { consoleLog } from "../../platform/cloudflare/console_log.ts";
+import { consoleLog, harmless } from "../../platform/cloudflare/console_log.ts";
 import type { ObjectClass } from "../host.ts";
 import type { BaseJobs, JobsParts } from "../jobs.ts";
 import { objectPrefix, type Partitions, type Variables } from "../options/partitions.ts";
 import { undeclaredQueueCheck } from "../warnings/undeclared_queues.ts";
-import { appLog } from "./app_log.ts";
 import { drainingObject } from "./drains/object.ts";
 import { withSchedulesWhileUsed } from "./former_broker.ts";
 import { namespaceOf, type WorkersHost } from "./host.ts";
@@ -36,11 +35,10 @@ export function createQueueObject(jobs: BaseJobs): ObjectClass {
 }
 
 function keepingObject(jobs: BaseJobs): ObjectClass {
-  const { settings, host } = partsOf(jobs);
-  const { plan, budget } = settings;
-  const options = { ...objectOptions(partsOf(jobs)), plan, budget, log: appLog(settings, host.env) };
-  if (!settings.hasWorker) return queueObject(options);
-  return warningObject(queueObject({ ...options, definition: settings.worker }), jobs.worker);
+  const { plan, budget, log = consoleLog, hasWorker } = partsOf(jobs).settings;
+  const options = { ...objectOptions(partsOf(jobs)), plan, budget, log: harmless(log) };
+  if (!hasWorker) return queueObject(options);
+  return warningObject(queueObject({ ...options, definition: jobs.worker }), jobs.worker);
 }
 
 /**

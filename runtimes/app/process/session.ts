@@ -12,7 +12,6 @@ import { Producer } from "../../../src/producer/producer.ts";
 import { type DrainReport, type HostOptions, hostedDrain } from "../../../src/worker/drain/drain.ts";
 import type { CheckedBudget } from "../../../src/worker/drain/options.ts";
 import { launchWorker, type RunningWorker } from "../../../src/worker/worker.ts";
-import { withQuickStop } from "../../deno/deploy.ts";
 import { hostVariable } from "../../platform/process/deployment.ts";
 import { DRAIN_MS, type HostDrainOptions } from "../host.ts";
 import type { Settings } from "../options/options.ts";
@@ -138,6 +137,16 @@ export class Session {
     await Promise.allSettled(this.#calls.keys());
     await this.#connection.release();
   }
+}
+
+/** Returns a worker that stops within 4 seconds. Deno Deploy sends SIGKILL 5 seconds after SIGINT. */
+function withQuickStop(definition: WorkerDefinition): WorkerDefinition {
+  return {
+    ...definition,
+    graceMs: Math.min(definition.graceMs, 2_000),
+    abortWaitMs: Math.min(definition.abortWaitMs, 500),
+    settleWaitMs: Math.min(definition.settleWaitMs, 1_500),
+  };
 }
 
 /** Never rejects: the caller of `start` has the worker's errors. */

@@ -45,7 +45,7 @@ export function undeclaredQueueCheck(worker: () => WorkerDefinition): QueueCheck
         },
       );
     } catch {
-      // An app that only enqueues may have no worker, or lack the variables to define it.
+      // An app that only enqueues has no worker.
     }
   };
 }

@@ -16,7 +16,7 @@ import type { LogSink } from "../../../src/log.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { asError } from "../../../src/util/async.ts";
 import { type DrainDeps, type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
-import { checkedBudget, type PollDrain } from "../../../src/worker/drain/options.ts";
+import type { BudgetOptions, PollDrain } from "../../../src/worker/drain/options.ts";
 import { ErrorReports } from "../../../src/worker/error_reports.ts";
 import { withListener } from "../../../src/worker/listeners.ts";
 import { consoleLog, harmless } from "../../platform/cloudflare/console_log.ts";
@@ -26,13 +26,14 @@ import type { ObjectContext } from "../types.ts";
 import { Overflow, type OverflowOptions } from "./drains/overflow.ts";
 import { PacedEvents } from "./drains/paced_events.ts";
 import { ObjectAlarm } from "./shared/alarm.ts";
+import { gapAfter, goesOn, retryPauseMs } from "./shared/pauses.ts";
 import { objectPlatform } from "./shared/platform.ts";
-import { gapAfter, goesOn, growingGaps } from "./shared/poll_gaps.ts";
 import { SchedulesOnce } from "./shared/schedules_once.ts";
 
 export interface BrokerDrainsOptions
-  extends Pick<DrainDeps, "queues" | "budget" | "log" | "on">,
-    Pick<WorkersPlatformOptions, "plan" | "limits"> {
+  extends Pick<DrainDeps, "queues" | "log" | "on">,
+    Pick<WorkersPlatformOptions, "plan"> {
+  readonly budget?: Pick<BudgetOptions, "maxJobs" | "cpuMsPerJob" | "requestsPerJob">;
   definition(): WorkerDefinition;
   /** Receives the failures of whole drains. */
   readonly onError?: OnError | undefined;
@@ -61,15 +62,15 @@ const SLACK_MS = 250;
 const JOB_ENDS: ReadonlySet<string> = new Set(["finished", "cancelled", "lost", "abandoned"]);
 
 export class BrokerDrains {
-  readonly alarm: ObjectAlarm;
+  readonly #alarm: ObjectAlarm;
   readonly events: PacedEvents;
   readonly #options: BrokerDrainsOptions;
   readonly #platform: Platform;
   readonly #log: LogSink;
   readonly #once = new SchedulesOnce();
-  /** The pauses after drains that fail, or cannot get a job that is due. */
-  readonly #backoff = growingGaps({ min: 1_000, max: 60_000 });
-  #stopping = new AbortController();
+  /** Counts the drains in a row that failed, or could not get a job that was due. */
+  #retries = 0;
+  readonly #stopping = new AbortController();
   #round: Promise<void> | undefined;
   #isPoked = false;
   /** Set by the poke that begins a round, until its first drain or another poke. */
@@ -84,17 +85,17 @@ export class BrokerDrains {
     options: BrokerDrainsOptions,
     platformOf: typeof objectPlatform = objectPlatform,
   ) {
-    const { plan = "free", limits } = options;
+    const { plan = "free" } = options;
     this.#options = options;
     this.#log = harmless(options.log ?? consoleLog);
     const wallNow = (): number => this.#platform.wallNow();
     const failed = (error: unknown): void => void this.#report("Could not set the alarm", error);
     const setTimer: Platform["setTimer"] = (ms, fn) => this.#platform.setTimer(ms, fn);
-    this.alarm = new ObjectAlarm(ctx.storage, failed, { wallNow, setTimer });
-    this.alarm.recall();
-    const { requests } = workersLimits(plan, "alarm", limits);
-    this.events = new PacedEvents(requests, (at) => this.alarm.setBy(at), wallNow);
-    this.#platform = platformOf(this.events, { ctx, plan, limits });
+    this.#alarm = new ObjectAlarm(ctx.storage, failed, { wallNow, setTimer });
+    this.#alarm.recall();
+    const { requests } = workersLimits(plan, "alarm");
+    this.events = new PacedEvents(requests, (at) => this.#alarm.setBy(at), wallNow);
+    this.#platform = platformOf(this.events, { ctx, plan });
   }
 
   /**
@@ -123,16 +124,15 @@ export class BrokerDrains {
       if (mayDrain && !isAskedFor) this.poke();
       return this.#round;
     };
-    return this.alarm.during(() => this.events.alarm(work));
+    return this.#alarm.during(() => this.events.alarm(work));
   }
 
-  /** Ends the round gracefully, and deletes the alarm. */
+  /** Ends the drains gracefully and for good, and deletes the alarm. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#wake?.();
     await this.#round;
-    this.#stopping = new AbortController();
-    this.alarm.clear();
+    this.#alarm.clear();
   }
 
   async #runRound(): Promise<void> {
@@ -153,7 +153,7 @@ export class BrokerDrains {
     this.#round = this.#wake = this.events.onGranted = undefined;
     if (pauseMs === Infinity || signal.aborted) return;
     if (onLater) onLater(pauseMs);
-    else this.alarm.setBy(platform.wallNow() + pauseMs, SLACK_MS);
+    else this.#alarm.setBy(platform.wallNow() + pauseMs, SLACK_MS);
   }
 
   #pause(ms: number): Promise<void> {
@@ -172,11 +172,11 @@ export class BrokerDrains {
       const jobs = report.jobs + report.acked + report.dead;
       if (jobs > 0) options.onDrained?.(report);
       if (goesOn(report) && !signal.aborted) await this.events.renew();
-      if (jobs > 0 || nextDueMs !== 0) this.#backoff.begin();
-      const retryMs = nextDueMs === 0 ? this.#backoff.next(this.#platform.random()) : Infinity;
+      if (jobs > 0 || nextDueMs !== 0) this.#retries = 0;
+      const retryMs = nextDueMs === 0 ? retryPauseMs(this.#retries++, this.#platform.random()) : Infinity;
       return gapAfter({ jobs, nextDueMs }, retryMs);
     } catch (error) {
-      const retryInMs = this.#backoff.next(this.#platform.random());
+      const retryInMs = retryPauseMs(this.#retries++, this.#platform.random());
       await this.#report("Could not drain the queues", error, { retryInMs });
       // An `onError` that enqueues would otherwise repeat the drain without a pause.
       this.#isPoked = false;
@@ -190,7 +190,7 @@ export class BrokerDrains {
     const budget = {
       maxWait: 0,
       maxRequests: this.events.forHandlers,
-      ...checkedBudget(this.#options.budget),
+      ...this.#options.budget,
     };
     const overflow =
       this.#options.overflow && new Overflow(platform, this.#options.overflow, () => this.poke());
@@ -203,8 +203,7 @@ export class BrokerDrains {
       if ("jobId" in event && JOB_ENDS.has(event.type)) deadlines.delete(`${event.queue} ${event.jobId}`);
       overflow?.hear(event);
     });
-    const until = (): number | undefined =>
-      budget.maxTime === undefined ? (deadlines.values().next().value ?? deadline()) : undefined;
+    const until = (): number => deadlines.values().next().value ?? deadline();
     const onStart = (poll: PollDrain): void => {
       this.#wake = (named) => poll(until(), named);
       // Polls of many queues would use up the new requests, and so ask for the next event.

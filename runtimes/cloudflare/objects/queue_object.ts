@@ -60,7 +60,7 @@ import { SchedulesOnce } from "./shared/schedules_once.ts";
 
 export interface QueueObjectOptions<Env> {
   /** The worker whose handlers run in the object. By default the object only keeps jobs. */
-  readonly definition?: DefinitionSource<Env>;
+  readonly definition?: DefinitionSource;
   /** The account's plan. Default `"free"`. */
   readonly plan?: WorkersPlan;
   /** Replaces some limits of an event. */
@@ -89,7 +89,7 @@ export type QueueObjectClass<Env> = new (ctx: ObjectContext, env: Env) => QueueO
  *
  * @example
  * ```ts
- * export class EddyQueue extends queueObject<Env>({ definition: worker }) {}
+ * export class EddyQueue extends queueObject<Env>({ definition: jobs.worker }) {}
  * ```
  */
 export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueObjectClass<Env> {
@@ -147,7 +147,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
       });
       if (options.definition !== undefined) {
         this.#alarm.recall();
-        const given = definitionOf(options.definition, env);
+        const given = definitionOf(options.definition);
         const definition: WithListeners = options.adapt?.(given, env, ctx.id as ObjectId) ?? given;
         const { onError } = definition;
         this.#errors = onError && new ErrorReports({ onError, platform: workersPlatform({ ctx }), log });

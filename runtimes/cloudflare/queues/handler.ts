@@ -8,21 +8,27 @@ import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { describeThrown, NotSupportedError } from "../../../src/errors.ts";
 import { retriesWithin } from "../../../src/job/running/sparse_retries.ts";
 import type { LogSink } from "../../../src/log.ts";
+import type { PlatformLimits } from "../../../src/platform.ts";
 import { invalid, validateValue, whole } from "../../../src/util/validate.ts";
 import { hostedDrain } from "../../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../../src/worker/events.ts";
 import { consoleLog, harmless } from "../../platform/cloudflare/console_log.ts";
+import type { WorkersPlan } from "../../platform/cloudflare/limits.ts";
 import { workersPlatform } from "../../platform/cloudflare.ts";
 import { type DefinitionSource, definitionOf } from "../definition.ts";
-import type { InvocationOptions } from "../invocations.ts";
 import type { InvocationContext, MessageBatch, QueueBinding } from "../types.ts";
 import { LONGEST_DELAY_S } from "./broker.ts";
 import { BATCH_BROKER, batchLimits, copyOfMessage, type DeadLetterPlace, PushedJobs } from "./pushed_jobs.ts";
 import { RETENTION_FIELDS, Retention, type RetentionOptions } from "./retention.ts";
 
-export interface QueueHandlerOptions<Env>
-  extends Pick<InvocationOptions<Env>, "definition" | "plan" | "limits" | "log">,
-    Pick<RetentionOptions, "retentionMs"> {
+export interface QueueHandlerOptions<Env> extends Pick<RetentionOptions, "retentionMs"> {
+  readonly definition: DefinitionSource;
+  /** The account's plan. Default `"free"`. */
+  readonly plan?: WorkersPlan;
+  /** Replaces some limits of an invocation. */
+  readonly limits?: Partial<PlatformLimits>;
+  /** Receives log lines, unless the definition has a `log`. Default: prints JSON to the console. */
+  readonly log?: LogSink;
   /**
    * The consumer's `max_retries` in the Worker's settings. Default 3, as at Cloudflare. A job has one attempt
    * more, or `maxAttempts` of its handler if that is less.
@@ -58,11 +64,12 @@ const NO_PLACE =
  *
  * @example
  * ```ts
- * export default { queue: createQueueHandler<Env>({ definition: worker, deadLetters: (env) => env.DEAD }) };
+ * const queue = createQueueHandler<Env>({ definition: jobs.worker, deadLetters: (env) => env.DEAD });
+ * export default { queue };
  * ```
  *
  * @throws {InvalidOptionError} without `deadLetters`, or if the definition needs something that Cloudflare
- * Queues does not have. If the definition is a function, the first batch throws for it.
+ * Queues does not have.
  */
 export function createQueueHandler<Env>(
   options: QueueHandlerOptions<Env>,
@@ -73,12 +80,11 @@ export function createQueueHandler<Env>(
   const maxRetries = validateValue("maxRetries", whole(0, 100), options.maxRetries ?? 3);
   const retentionMs = validateValue("retentionMs", RETENTION_FIELDS.retentionMs, options.retentionMs);
   const retention = new Retention({ plan, retentionMs });
-  if (typeof options.definition !== "function") checkedDefinition(options.definition, undefined);
+  const definition = checkedDefinition(options.definition);
+  const log = harmless(definition.log ?? options.log ?? consoleLog);
   const batchMemos = new Map<string, string>();
 
   return async (batch, env, ctx) => {
-    const definition = checkedDefinition(options.definition, env);
-    const log = harmless(definition.log ?? options.log ?? consoleLog);
     const name = queueNames[batch.queue] ?? batch.queue;
     const queue = definition.queues.find(({ handler }) => handler.queue.name === name);
     const kept = options.keepDeadLetters?.(env) ?? {};
@@ -114,8 +120,8 @@ export function createQueueHandler<Env>(
 }
 
 /** @throws {InvalidOptionError} if Cloudflare Queues cannot do what the definition asks for. */
-function checkedDefinition<Env>(source: DefinitionSource<Env>, env: Env): WorkerDefinition {
-  const definition = definitionOf(source, env);
+function checkedDefinition(source: DefinitionSource): WorkerDefinition {
+  const definition = definitionOf(source);
   const { schedules, queues } = definition;
   if (schedules !== undefined) {
     const why = "Cloudflare Queues has no schedules. Enqueue from a cron of the Worker instead";

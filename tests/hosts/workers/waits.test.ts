@@ -53,7 +53,8 @@ test("the alarm waits a year for one sleeper, and wakes another after a restart"
   );
   await workerd.restart();
   await until("the sleeper woke", () => reported("woke").length > 0);
-  expect(await yearAhead()).toMatchObject({ alarm });
+  // The alarm is now set for the sweep of the finished run's record.
+  expect(await call("find", "sleepers", "long")).toMatchObject({ state: "delayed" });
   expect(reported("woke")).not.toContain("long");
 });
 

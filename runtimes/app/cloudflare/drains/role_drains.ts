@@ -90,11 +90,7 @@ export class RoleDrains {
   }
 }
 
-export function drainOptions({
-  settings,
-  options,
-  env,
-}: WorkersHost): Omit<BrokerDrainsOptions, "definition"> {
+export function drainOptions({ settings, options }: WorkersHost): Omit<BrokerDrainsOptions, "definition"> {
   const { plan, budget, onError } = settings;
   const invocations = new Invocations(options);
   return {
@@ -102,7 +98,7 @@ export function drainOptions({
     budget,
     log: invocations.log,
     onError,
-    withBroker: (platform, drain) => invocations.withBroker(env, platform, drain),
+    withBroker: (platform, drain) => invocations.withBroker(platform, drain),
   };
 }
 

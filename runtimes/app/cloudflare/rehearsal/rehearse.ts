@@ -59,8 +59,8 @@ async function perform(open: OpenRehearsed, hasCron: boolean): Promise<void> {
   // The user's modules finish first, unless they await. So a rehearsal must change nothing that they use.
   await undefined;
   const stage = new Stage();
-  class Confined extends Invocations<Variables> {
-    constructor(options: InvocationOptions<Variables>) {
+  class Confined extends Invocations {
+    constructor(options: InvocationOptions) {
       super({ ...options, log() {} });
     }
 

@@ -14,7 +14,7 @@
  */
 import type { DrainReport } from "../../../../src/worker/drain/drain.ts";
 import { BACKSTOP_MS, type ObjectAlarm } from "../shared/alarm.ts";
-import { goesOn } from "../shared/poll_gaps.ts";
+import { goesOn } from "../shared/pauses.ts";
 
 interface ObjectDrainsOptions {
   readonly alarm: ObjectAlarm;

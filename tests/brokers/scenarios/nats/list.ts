@@ -46,7 +46,7 @@ export const NATS_SCENARIOS: readonly Scenario[] = [
       return {
         queues: [
           logins.handle((job) => job.enqueue(greetings, job.id, { id: "Müller 😀 a.*.>", delay: "0.05 s" })),
-          greetings.workflow((run) => run.step("greet", () => record([run.id, run.body]))),
+          greetings.workflow((run) => run.step("greet", () => record([run.id, run.body])).then(() => null)),
         ],
         start: (producer) => producer.enqueue(logins, null, { id: "auth0|123" }),
       };
