@@ -139,7 +139,7 @@ test("a script that has its result ends without closing its broker", async () =>
     const broker = new RedisTcpBroker({ url: process.env.URL, onWarning() {} });
     const producer = new Producer({ broker, platform: bunPlatform() });
     const { id } = await producer.enqueue(queue("script"), null);
-    console.log(await producer.result(queue("script"), id, { timeoutMs: 300 }).catch((error) => error.code));`;
+    console.log(await producer.result(queue("script"), id, { timeout: 300 }).catch((error) => error.code));`;
   const child = Bun.spawn([process.execPath, "--eval", script], { env: { URL: redis.server.url } });
   expect([await new Response(child.stdout).text(), await child.exited]).toEqual(["result-timeout\n", 0]);
 });

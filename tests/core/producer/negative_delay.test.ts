@@ -53,7 +53,7 @@ function appOf(options = {}) {
   };
 }
 
-const PAST = [{ delay: -5_000 }, { delay: -0.4 }, { delayMs: -1 }];
+const PAST = [{ delay: -5_000 }, { delay: -0.4 }];
 
 test.each(PAST)("a producer's job with %j runs now", async (past) => {
   await using app = appOf();
@@ -82,7 +82,7 @@ test.each(PAST)("a job with %j runs now if it comes over HTTP", async (past) => 
 
 test("other negative times are still refused", async () => {
   await using app = appOf();
-  for (const options of [{ delay: "-5s" }, { delay: -Infinity }, { expires: -1 }, { delay: -1, delayMs: -1 }])
+  for (const options of [{ delay: "-5s" }, { delay: -Infinity }, { expires: -1 }])
     await expect(app.jobs.enqueue(app.mails, 0, options)).rejects.toMatchObject({ code: "invalid-option" });
   expect((await app.post("mails/jobs", 0, { "eddy-delay": "-5s" })).status).toBe(400);
 });

@@ -450,9 +450,9 @@ describe("an invalid job", () => {
 describe("a broker without some capabilities", () => {
   const sent = { delay: 5, priority: "high", id: "mine" } as const;
   for (const [capability, field, others] of [
-    ["delay", "delayMs", { delayMs: 0, priority: "high", id: "mine" }],
-    ["priority", "priority", { delayMs: 5, priority: "normal", id: "mine" }],
-    ["dedupe", "id", { delayMs: 5, priority: "high" }],
+    ["delay", "delay", { delay: 0, priority: "high", id: "mine" }],
+    ["priority", "priority", { delay: 5, priority: "normal", id: "mine" }],
+    ["dedupe", "id", { delay: 5, priority: "high" }],
   ] as const) {
     test(`without ${capability}: a job with ${field} is rejected, and nothing is sent`, async () => {
       const { world, producer } = setUp({ lacks: [capability] });
@@ -460,7 +460,7 @@ describe("a broker without some capabilities", () => {
       const error = await failure(producer.enqueueMany(work, jobs));
       expect(error).toBeInstanceOf(NotSupportedError);
       expect(error.message).toStartWith(
-        `The faulty broker does not support ${field.replace("Ms", "")}, which is set for job 1 of queue work`,
+        `The faulty broker does not support ${field}, which is set for job 1 of queue work`,
       );
       expect(world.broker.count()).toBe(0);
       await producer.enqueue(work, 1, others);

@@ -101,7 +101,7 @@ export class Production {
     const model = models.get((plan.queues[job.queue] as QueuePlan).name) as QueueModel;
     const { priority, delayMs, key, unique, count } = job;
     if (count !== undefined) {
-      const jobs = Array.from({ length: count }, () => ({ body: { job: index }, priority, delayMs }));
+      const jobs = Array.from({ length: count }, () => ({ body: { job: index }, priority, delay: delayMs }));
       await this.#producer.enqueueMany(definition, jobs);
       return;
     }

@@ -332,7 +332,7 @@ test.each([
 });
 
 test("a rate's next turn wakes the app", async () => {
-  const { host, starts } = setUp({ handler: { limits: { rate: { jobs: 1, perMs: 600_000 } } } });
+  const { host, starts } = setUp({ handler: { limits: { rate: { jobs: 1, per: 600_000 } } } });
   await host.request((jobs) => jobs.enqueueMany(tasks, Array(3).fill({ body: 0 })));
   await host.pass(DAY);
   // Brokers make the period of a rate a little longer.

@@ -44,7 +44,7 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     expect(await surveys()).toEqual(["abcd"]);
   });
 
-  test.each([{ delay: "1h" }, { delayMs: 3_600_000 }])("a job with %j takes one survey", async (options) => {
+  test.each([{ delay: "1h" }, { delay: 3_600_000 }])("a job with %j takes one survey", async (options) => {
     await app.call("enqueue", "b", "delayed", options);
     expect(await surveys()).toEqual(["abcd"]);
   });
