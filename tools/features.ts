@@ -39,8 +39,8 @@ const BROKERS: Readonly<Record<string, Broker>> = {
 
 type Supports = (broker: Broker) => boolean;
 
-function can(...needed: readonly Capability[]): Supports {
-  return (broker) => needed.every((one) => supports(broker, one));
+function can(needed: Capability): Supports {
+  return (broker) => supports(broker, needed);
 }
 
 function has(...methods: readonly (keyof BrokerQueue)[]): Supports {
@@ -51,30 +51,10 @@ function has(...methods: readonly (keyof BrokerQueue)[]): Supports {
 }
 
 const FEATURES: Readonly<Record<string, Supports>> = {
-  "[Delays](handlers.md)": can("delay"),
-  "[Priorities](handlers.md)": can("priority"),
-  "[Ids that keep out duplicates](limits.md#ids)": can("dedupe"),
-  "[Ids that last until the job ends, with any window](limits.md#ids)": can("lastingIds"),
-  // A broker that can track a job for `unique` can do so for its id.
-  "[`dedupeWindow: 0`](limits.md#ids)": can("unique"),
-  "[`unique`](limits.md#debouncing)": can("unique"),
-  "[Schedules](schedules.md)": has("writeRecords"),
-  "[A rate over all workers, timed pauses](limits.md)": can("rate"),
-  "[A limit of running jobs over all workers](limits.md)": can("limits"),
-  "[Keys, fair turns, strict order](../guide/customers.md#give-customers-fair-turns)": can("keys"),
-  "[Rates per key, a limit for one key](limits.md#limit-one-key)": has("limitKey"),
-  "[Workflows](../guide/workflows.md)": can("commit"),
-  "[`onFailure`](handlers.md#alerts-for-failed-jobs)": can("commit"),
-  "[Progress, notes](managing-jobs.md)": can("save"),
-  "[Free retries](handlers.md#retries)": can("save"),
-  "[Follow-up jobs, groups](handlers.md#enqueue-the-next-job)": can("followUps", "otherQueues", "save"),
-  "[Results](managing-jobs.md#keep-results)": can("keepDone"),
-  "[Find, cancel or run one job](managing-jobs.md)": has("find", "cancel", "runNow"),
-  "Count jobs": can("sizes"),
+  "Full broker": can("full"),
   "[History of all workers](monitoring.md#history)": can("history"),
   "List and redrive dead letters": has("peek", "redrive"),
   "Clear ready jobs and dead letters": has("clear"),
-  "Pause and resume": has("pause", "resume"),
   "List queues": (broker) => broker.queues !== undefined,
   "[Move jobs to another broker](../recipes/moving.md#from-one-broker-to-another)": has("moveOut", "moveIn"),
 };

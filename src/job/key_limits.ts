@@ -6,10 +6,10 @@
 import {
   type Broker,
   type BrokerQueue,
+  isFullQueue,
   type KeyLimit,
   type LimitedKey,
   MAX_LIMITED_KEYS,
-  offers,
 } from "../broker.ts";
 import { type KeyLimitOptions, limitSchemas } from "../define/limits.ts";
 import { notSupported, TooLargeError } from "../errors.ts";
@@ -40,7 +40,7 @@ export async function storeKeyLimit(
   key: string,
   limit: KeyLimit,
 ): Promise<void> {
-  if (!offers(queue, "limitKey")) throw notSupported(broker, FEATURE);
+  if (!isFullQueue(queue)) throw notSupported(broker, FEATURE);
   const stored = storedId(validateValue("key", ID, key, purposeOf(queue)));
   if (await queue.limitKey(stored, (limit.running ?? limit.rate) === undefined ? undefined : limit)) return;
   throw new TooLargeError(
@@ -50,7 +50,7 @@ export async function storeKeyLimit(
 
 /** Returns the keys in alphabetical order. */
 export async function limitedKeys({ broker, queue }: LimitTarget): Promise<LimitedKey[]> {
-  if (!offers(queue, "limitedKeys")) throw notSupported(broker, FEATURE);
+  if (!isFullQueue(queue)) throw notSupported(broker, FEATURE);
   return (await queue.limitedKeys())
     .map(({ key, ...limit }) => ({ key: shownId(key), ...limit }))
     .sort((a, b) => (a.key < b.key ? -1 : 1));

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { offers } from "../broker.ts";
+import { isFullQueue } from "../broker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import type { BulkPage, RunFilter } from "../job/list/types.ts";
 import { changePauses } from "../job/paused_keys/changes.ts";
@@ -100,7 +100,7 @@ async function beginOrContinue(
 ): Promise<Stop> {
   const [first, of] = [newStop(platform), heldBy(filter)];
   let stop = first;
-  if (!offers(queue, "records")) return stop;
+  if (!isFullQueue(queue)) return stop;
   await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
     const earlier = pauses.holds.filter((hold) => hold.of === of && hold.until > platform.wallNow());
     const stored = readCursor(
@@ -163,7 +163,7 @@ async function changeHolds(
 ): Promise<BulkPage> {
   const { phase, id, heldUntil, searched, needed } = stop;
   const of = heldBy({ key, tag });
-  const isComplete = searched >= needed && targets.every(({ queue }) => offers(queue, "records"));
+  const isComplete = searched >= needed && targets.every(({ queue }) => isFullQueue(queue));
   // If nothing is left to hold, the holds of interrupted calls go too.
   const hasEndedAll = isComplete && (since ?? until ?? (key && tag)) === undefined;
   const hold = { of, by: hasEndedAll ? undefined : id, until: phase === "hold" ? heldUntil : 0 };

@@ -7,10 +7,11 @@ import * as v from "valibot";
 import {
   type Broker,
   type BrokerQueue,
+  type FullQueue,
+  isFullBroker,
   MOST_SIGNALS_LENGTH,
   type NewJob,
   type Signal,
-  supports,
 } from "../broker.ts";
 import type { EnqueueOptions } from "../define/enqueue_options.ts";
 import { encodeValue } from "../define/values.ts";
@@ -18,7 +19,6 @@ import {
   InboxFullError,
   InvalidOptionError,
   NotSupportedError,
-  notSupported,
   QueueAbsentError,
   TooLargeError,
   UnknownJobError,
@@ -133,7 +133,7 @@ export async function sendMessage(
     throw new InvalidOptionError(`${what}: start and keep exclude each other. Leave one out`);
   if (to.isWorkflow === false)
     throw new NotSupportedError(`${what}: queue ${to.name} has a plain handler. Use a workflow, or a signal`);
-  if (!supports(broker, "commit"))
+  if (!isFullBroker(broker))
     throw new NotSupportedError(
       `${what}: the ${broker.name} broker does not support workflows. Use another broker`,
     );
@@ -163,8 +163,6 @@ export async function sendMessage(
   for (let tries = 0; tries <= (again ? MAX_AGAIN_TRIES : APPEARS.tries); tries += 1) {
     if (tries > 1) await sleep(platform, APPEARS.pauseMs * (again ? tries * platform.random() : 1));
     const result = await sending.deliver();
-    if (again && !supports(broker, "replacesDone") && result !== "delivered")
-      throw notSupported(broker, "again");
     if (result !== undefined && !(again && result === "ended")) return result;
     if (keepMs !== undefined) return sending.keep(keepMs);
     if (planned === undefined)
@@ -280,13 +278,9 @@ class Sending {
     }
   }
 
-  async #call<T>(
-    verb: string,
-    create: boolean,
-    call: (queue: Required<BrokerQueue>) => Promise<T>,
-  ): Promise<T> {
+  async #call<T>(verb: string, create: boolean, call: (queue: FullQueue) => Promise<T>): Promise<T> {
     const { broker, platform, requestTimeoutMs, open } = this.#to;
-    const reply = call((await open(create)) as Required<BrokerQueue>);
+    const reply = call((await open(create)) as FullQueue);
     // An adapter may need several requests.
     return withDeadline(platform, requestTimeoutMs * 4, broker.name, verb, reply);
   }

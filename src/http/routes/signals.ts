@@ -10,6 +10,7 @@ import * as v from "valibot";
 import { isJobId, MOST_SIGNALS_LENGTH } from "../../broker.ts";
 import { byteLength } from "../../define/body.ts";
 import { InvalidOptionError, isEddyError, TooLargeError, UnknownJobError } from "../../errors.ts";
+import { assertFull } from "../../job/broker_kinds.ts";
 import { JOB_OPTIONS } from "../../job/enqueue/new_jobs.ts";
 import { MAX_SIGNAL_LENGTH } from "../../job/waits/signal.ts";
 import { storedId } from "../../names.ts";
@@ -32,7 +33,6 @@ import { timedOptions } from "../times.ts";
 import { storedBodyOf } from "./batch.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 import { idOf } from "./jobs.ts";
-import { supported } from "./queues.ts";
 
 /** A sender may write each character as an escape of six bytes. */
 const MAX_BYTES = 6 * MAX_SIGNAL_LENGTH;
@@ -72,7 +72,7 @@ export function signalRoutes({
   route("signal", async (c, _, id, name) => {
     const value = await readValue(c.req.raw);
     const target = await callersTarget(c, registry);
-    supported(target.queue, "signals", target.queue.signal);
+    assertFull(target, "signals");
     return signalJob(target, id, name, value).catch(refuse);
   });
   route("message", async (c, queue, id, name) => {
