@@ -1,19 +1,13 @@
 /**
- * Says which job a call by id means, if several have that id. A lookup shows the newest, and a cancel ends all
- * unfinished ones. A broker returns one job at a time, in the order of `port/states.ts`.
+ * Says which job a call by id means, if several have that id. A lookup shows the newest. A broker returns
+ * one job at a time, in the order of `port/states.ts`.
  *
  * @module
  */
 
-import {
-  AFTER_HEADER,
-  type BrokerQueue,
-  type FindOptions,
-  type JobState,
-  type PeekedJob,
-} from "../broker.ts";
+import type { FindOptions, JobState, PeekedJob } from "../broker.ts";
 import { UNIQUE_HEADER } from "../define/checked.ts";
-import { ALL_STATES, isUnfinished, UNFINISHED } from "../port/states.ts";
+import { ALL_STATES, UNFINISHED } from "../port/states.ts";
 import { isRun } from "./saved.ts";
 
 export type Find = (states?: readonly JobState[], options?: FindOptions) => Promise<PeekedJob | undefined>;
@@ -44,29 +38,6 @@ export async function newest(find: Find): Promise<PeekedJob | undefined> {
   for (let other: PeekedJob | undefined = first; other; other = await nextAfter(find, other))
     if (isNewer(other, job)) job = other;
   return job;
-}
-
-/** Deletes every unfinished job with this stored id, or else a dead letter. Returns the first one's state. */
-export async function cancelId(queue: BrokerQueue, id: string): Promise<JobState | undefined> {
-  return queue.cancelsAll ? queue.cancel?.(id, { all: true }) : cancelOneByOne(queue, id);
-}
-
-/**
- * Does the same for a broker that deletes one job at a time. The first deletion may free the id for a new job.
- * So a lookup comes first, and later jobs than the one that it finds stay. Both times are the broker's.
- */
-export async function cancelOneByOne(queue: BrokerQueue, id: string): Promise<JobState | undefined> {
-  const last = await queue.find?.(id, UNFINISHED.toReversed(), { newestFirst: true });
-  const was = await queue.cancel?.(id);
-  // A job with `unique` frees its id when it begins. The lookup may have shown it instead of its successor.
-  let successors = last && UNIQUE_HEADER in last.headers && last.attempts > 0 ? 1 : 0;
-  for (let ended = was; last && isUnfinished(ended); ended = await queue.cancel?.(id)) {
-    const next = await queue.find?.(id, UNFINISHED, { isFurther: true });
-    // A group's final job can wait while the id is taken, so it may be older than this call.
-    const isLater = next && next.enqueuedAt > last.enqueuedAt && !(AFTER_HEADER in next.headers);
-    if (next === undefined || (isLater && --successors < 0)) break;
-  }
-  return was;
 }
 
 /** Leaves out a job that had ended before `seen` was enqueued. It shows again when `seen` is deleted. */

@@ -5,7 +5,8 @@
  */
 import { RunRefusedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import { type ChangedJob, cancelJob } from "../workflow/control.ts";
+import type { ChangedJob } from "../workflow/control.ts";
+import { cancelJob } from "./cancel.ts";
 
 /**
  * Like `cancelJob`, but throws for a failed run. Its state alone would read as "a dead letter was deleted".

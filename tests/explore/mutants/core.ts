@@ -736,7 +736,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "cancel-all-of-an-id",
     loses: "a cancel ends every unfinished job with its id",
-    file: "src/job/shared_ids.ts",
+    file: "src/producer/cancel.ts",
     search: "{ all: true }",
     replace: "{ all: false }",
     tests: [IDS],

@@ -4,31 +4,32 @@
  * @module
  */
 
-import type { PeekedJob } from "../../broker.ts";
+import type { PeekedJob } from "../broker.ts";
 import {
   IdTakenError,
   InvalidOptionError,
   RunRefusedError,
   TooLargeError,
   UnknownJobError,
-} from "../../errors.ts";
-import type { ControlTarget } from "../../job/control_target.ts";
-import { isUndoJob } from "../../job/enqueue/undo_jobs.ts";
+} from "../errors.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { isUndoJob } from "../job/enqueue/undo_jobs.ts";
 import {
   ACTS_ON,
   type BulkAction,
   type BulkPage,
   type BulkRefusal,
   type RunFilter,
-} from "../../job/list/types.ts";
-import { readSaved } from "../../job/saved.ts";
-import { storedId } from "../../names.ts";
-import type { Cancellation } from "../cancellation.ts";
-import { cancelJob, pauseRun, restartRun, resumeRun } from "../control.ts";
-import { mayLag } from "./commits.ts";
-import { type FoundRuns, findRuns, matches, type PageRequest } from "./list.ts";
-import { directly, placeOf, unlist } from "./outside_changes.ts";
-import { deleteDeadLetters, REQUESTS_PER_RUN } from "./removal.ts";
+} from "../job/list/types.ts";
+import { readSaved } from "../job/saved.ts";
+import { storedId } from "../names.ts";
+import type { Cancellation } from "../workflow/cancellation.ts";
+import { pauseRun, restartRun, resumeRun } from "../workflow/control.ts";
+import { mayLag } from "../workflow/list/commits.ts";
+import { type FoundRuns, findRuns, matches, type PageRequest } from "../workflow/list/list.ts";
+import { directly, placeOf, unlist } from "../workflow/list/outside_changes.ts";
+import { deleteDeadLetters, REQUESTS_PER_RUN } from "../workflow/list/removal.ts";
+import { cancelJob } from "./cancel.ts";
 
 /** How far the clocks of a caller and of the producers may differ, in milliseconds. */
 const CLOCK_SLACK_MS = 60_000;
