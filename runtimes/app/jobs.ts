@@ -26,7 +26,7 @@ import { BUDGET_LIMITS, checkedBudget, chosenQueues, QUEUE_NAMES } from "../../s
 import { harmless } from "../platform/cloudflare/console_log.ts";
 import { consoleLog } from "../platform/shared/console_log.ts";
 import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
-import { withDeclared } from "./methods.ts";
+import { methodsOf, type ProducerMethods } from "./methods.ts";
 import {
   apiToken,
   type GivenOptions,
@@ -36,9 +36,7 @@ import {
 } from "./options/options.ts";
 import type { Partitions } from "./options/partitions.ts";
 import { type PartitionedHost, partitionedHost, partitionRequired } from "./partitions/host.ts";
-import { forOneKey } from "./partitions/one_key.ts";
-import { copy, copyJob } from "./producer/arguments.ts";
-import { lazyProducer, type ProducerMethods } from "./producer/lazy_producer.ts";
+import { copy, copyJob, withDeclared } from "./producer/arguments.ts";
 import { type CronOptions, cronRoute } from "./routes/cron.ts";
 import { reportingSettings } from "./routes/guards.ts";
 import { TEST_SEAM, type TestSeam } from "./test_seam.ts";
@@ -170,7 +168,8 @@ export function jobsOn<Own extends Host>(
     return queue.length > 0 ? { queue, ...query } : query;
   };
 
-  const methodsOn = (real: Host, partition?: string): JobsMethods => {
+  /** @param customer the key of `jobs.for(key)`. */
+  const methodsOn = (real: Host, partition?: string, customer?: string): JobsMethods => {
     const own = (): Host => seam.host ?? real;
     const assertMayChange = (): void => own().assertMayChange?.();
     // A call without its partition is refused in tests too.
@@ -178,13 +177,16 @@ export function jobsOn<Own extends Host>(
     const wakes = waking(settings, own, partition);
     const drain: JobsMethods["drain"] = async (options) =>
       await wakes.after(own().drain({ ...options, budget: checkedBudget(options?.budget) }));
-    const producer = lazyProducer((...call) => store().produce(...call), {
+    const producer = methodsOf({
+      produce: (...call) => store().produce(...call),
+      headers: settings.headers,
+      changed: wakes.changed,
+      declared,
       onEnqueued,
       assertMayChange,
       owns,
-      declared,
-      headers: settings.headers,
-      waking: wakes,
+      withOwnQueues,
+      customer,
     });
     const read = async <T>(call: (schedules: ScheduleMethods) => Promise<T>): Promise<T> => {
       const { manage } = managing(settings.hasWorker ? worker().schedules : settings.schedules);
@@ -201,8 +203,6 @@ export function jobsOn<Own extends Host>(
     };
     return {
       ...producer,
-      list: async (query = {}) => producer.list(withOwnQueues(query)),
-      bulk: async (action, query, options) => producer.bulk(action, withOwnQueues(query, action), options),
       drain,
       start: (options?: StartOptions) => own().start(options as StartOptions),
       schedules: {
@@ -243,7 +243,8 @@ export function jobsOn<Own extends Host>(
           },
           options,
         ),
-      async streamToken(queue, id, options) {
+      async streamToken(given, id, options) {
+        const queue = forCustomer(given, customer);
         if (partitioned && partition === undefined) throw partitionRequired();
         const signer = { secret: secret(), partition, customer: customerOf(queue) };
         // A chat signs a token for each request, and needs no connection for that.
@@ -255,10 +256,13 @@ export function jobsOn<Own extends Host>(
     };
   };
   const methods = methodsOn(host);
-  const only: Partition = { ...methods, name: undefined };
-  const byName = new Map<string, Partition>(
-    partitioned?.list.names.map((name) => [name, { ...methodsOn(partitioned.in(name), name), name }]),
+  const hosts = new Map<string | undefined, Host>(
+    partitioned?.list.names.map((name) => [name, partitioned.in(name)]),
   );
+  const partitionOf = (name: string | undefined, customer?: string): Partition => ({
+    ...methodsOn(hosts.get(name) ?? host, name, customer),
+    name,
+  });
   const jobs: BaseJobs = {
     kind: "eddy-jobs",
     ...methods,
@@ -269,13 +273,9 @@ export function jobsOn<Own extends Host>(
     partitionsOption: () => partitions,
     for(key) {
       assertKey(key);
-      const partition = partitions ? (byName.get(partitions.list.of(key)) as Partition) : only;
-      return {
-        ...forOneKey(partition, key),
-        streamToken: (queue, ...rest) => partition.streamToken(forCustomer(queue, key), ...rest),
-      };
+      return partitionOf(partitions?.list.of(key), key);
     },
-    partitions: partitions ? [...byName.values()] : [only],
+    partitions: partitions?.list.names.map((name) => partitionOf(name)) ?? [{ ...methods, name: undefined }],
   };
   return { jobs: Object.assign(jobs, { [TEST_SEAM]: seam }), settings, host, seam, waking: wakingAll };
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { Declared } from "../../../src/define/declared.ts";
 import type { GroupOptions, QueueRef } from "../../../src/define/enqueue_options.ts";
 import { EncodedBody } from "../../../src/job/enqueue/new_jobs.ts";
 
@@ -59,7 +60,21 @@ export function changeAll<Job>(jobs: readonly Job[], queue: QueueRef, change: Ch
   return Array.isArray(jobs) ? jobs.map((job) => change(job, queue)) : jobs;
 }
 
-export function changeWhenDone(group: GroupOptions | undefined, change: ChangeJob): GroupOptions | undefined {
-  const last = group?.whenDone;
-  return last ? { ...group, whenDone: { ...last, job: change(last.job, last.queue) } } : group;
+/** Copies a group's options. Its last job gets the app's definition of its queue. */
+export function copyGroup(
+  given: GroupOptions | undefined,
+  declared: Declared,
+  copyLast: ChangeJob,
+): GroupOptions | undefined {
+  const group = copy(given);
+  if (!group?.whenDone) return group;
+  const last = withDeclared(group.whenDone, declared);
+  return { ...group, whenDone: { ...last, job: copyLast(last.job, last.queue) } };
+}
+
+/** Gives the app's definitions to the field `queue`, which holds one queue or a list. */
+export function withDeclared<Options>(options: Options, declared: Declared): Options {
+  if (!isPlain(options) || options.queue === undefined) return options;
+  const { queue } = options;
+  return { ...options, queue: Array.isArray(queue) ? queue.map(declared) : declared(queue) };
 }

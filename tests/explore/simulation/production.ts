@@ -6,7 +6,7 @@
  */
 
 import { type QueueDefinition, queue } from "../../../src/define/queue.ts";
-import { Producer } from "../../../src/producer/producer.ts";
+import { Producer } from "../../support/parts.ts";
 import { Dice } from "./dice.ts";
 import type { SimBody } from "./handlers.ts";
 import { SimulatedLink } from "./link.ts";
