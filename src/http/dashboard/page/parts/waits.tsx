@@ -134,26 +134,3 @@ function askToSend({ queue, id }: JobRef, wait: JobWait): void {
     },
   }));
 }
-
-/** True if "run now" ends a wait. A parent may only check on its children instead. */
-export function canSkip(waits: readonly JobWait[]): boolean {
-  return waits.some(({ until }) => until !== undefined) && waits.every(({ kind }) => kind !== "child");
-}
-
-/** Asks, then ends the wait that is due first. */
-export function skipWait({ queue, id }: JobRef, waits: readonly JobWait[]): void {
-  const first = waits.reduce((a, b) => ((b.until ?? Infinity) < (a.until ?? Infinity) ? b : a));
-  ask(() => ({
-    title: `Skip the wait “${visible(first.name)}”?`,
-    text: (
-      <p>
-        It {WORDS[first.kind].end} now, and <code>{visible(id)}</code> goes on. This cannot be undone.
-      </p>
-    ),
-    verb: "Skip",
-    async run() {
-      await call("POST", queuePath(queue, "jobs", id, "run-now"));
-      return `${id} is ready to run`;
-    },
-  }));
-}
