@@ -37,7 +37,7 @@ test.each<[string, (jobs: Jobs) => unknown]>([
 
 test.each(["start", "drain"] as const)("the listener of %s is called beside the app's", async (method) => {
   const [app, own] = [deadLetters(), deadLetters()];
-  const jobs = create({ worker: () => create({ queues: [doomed], log }).worker(), on: app.on });
+  const jobs = create({ queues: [doomed], log, on: app.on });
   await jobs.enqueue(doomed, 1, { id: "a" });
   await jobs[method]({ on: own.on });
   await until("the job is dead", async () => (await jobs.find(doomed, "a"))?.state === "dead");

@@ -121,10 +121,10 @@ describe("on Supabase", () => {
   async function backlog(count: number, steps: number, concurrency: number, sleeps = false) {
     Object.assign(globalThis, { Deno: {}, EdgeRuntime: {} });
     const seen = { steps: 0 };
-    const handler = numbers.handle(
-      async (job) => {
-        for (let step = 0; step < steps; step++) await job.step(`step ${step}`, () => ++seen.steps);
-        if (sleeps) await job.sleep("nap", "1h");
+    const handler = numbers.workflow(
+      async (run) => {
+        for (let step = 0; step < steps; step++) await run.step(`step ${step}`, () => ++seen.steps);
+        if (sleeps) await run.sleep("nap", "1h");
       },
       { concurrency, maxAttempts: 1 },
     );

@@ -136,8 +136,8 @@ test("a handler can use the object that it belongs to", async () => {
 
 test("wrong options are named", async () => {
   expect(() => create({ brokr: "memory:" } as never)).toThrow('"broker"');
-  expect(() => create({ queues: [doubles], worker: create({ queues: [doubles] }).worker() })).toThrow(
-    "worker",
+  expect(() => create({ worker: create({ queues: [doubles] }).worker() } as never)).toThrow(
+    'Unknown option "worker"',
   );
   expect(() => create({ broker: {} as never })).toThrow("a URL, or a function");
   await expect(create({ broker: "mysql://u:secret@localhost" }).enqueue(numbers, 1)).rejects.toThrow(
@@ -242,11 +242,11 @@ test("a branch on Deno Deploy runs jobs only if it is listed", async () => {
   expect(await jobs.find(doubles, id)).toMatchObject({ state: "done" });
 });
 
-test("a background drain takes a job through a sleep, a signal and a child", async () => {
-  const flows = queue("flows").handle(async (job) => {
-    await job.sleep("nap", 20);
-    return job.invoke("double", doubles, Number(await job.waitFor("number")));
-  }, kept);
+test("a background drain takes a run through a sleep, a signal and a child", async () => {
+  const flows = queue("flows").workflow(async (run) => {
+    await run.sleep("nap", 20);
+    return run.invoke("double", doubles, Number(await run.waitFor("number")));
+  });
   const jobs = create({ queues: [flows, doubles] });
   const { id } = await jobs.enqueue(flows, null);
   expect(await jobs.signal(flows, id, "number", 4)).toBe("delivered");

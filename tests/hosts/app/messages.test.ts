@@ -25,7 +25,7 @@ test.each([
   [{}, []],
   [{ timeout: "73h" }, [expect.stringContaining("in 3d")]],
 ])("a parent that waits with %j is due only at its timeout", async (options, due) => {
-  const parents = queue("parents").handle((job) => job.invoke("child", queue("children"), 1, options));
+  const parents = queue("parents").workflow((run) => run.invoke("child", queue("children"), 1, options));
   const jobs = create({ queues: [parents] });
   const { id } = await jobs.enqueue(parents, 1);
   expect(readable(await jobs.drain())).toMatch(/the next due in \d+[hd]$/);

@@ -91,10 +91,9 @@ describe.each(Object.entries(BROKERS))("%s", (_, start) => {
   test("the unread signal of a plain job", async () => {
     const own = fresh();
     const heard = await reportsAfter(
-      (options) => [own.handle((job) => job.waitFor("go").then(() => fail()), options)],
+      (options) => [own.handle(() => fail(), options)],
       async ({ jobs, drainUntilFailed }, plain) => {
         await jobs.enqueue(plain, 0, { id: "a" });
-        await jobs.signal(plain, "a", "go");
         await drainUntilFailed(plain, 1);
         await jobs.signal(plain, "a", "paid");
       },

@@ -29,11 +29,11 @@ const RUNTIMES = {
 };
 
 for (const [name, command] of Object.entries(RUNTIMES)) {
-  async function run(options: string): Promise<string> {
+  async function run(options = {}): Promise<string> {
     const program = `
-      import { ${name}Platform } from ${JSON.stringify(join(ROOT, `runtimes/${name}/mod.ts`))};
-      import { runFailing, sendByHttp } from ${JSON.stringify(join(import.meta.dir, "failing.ts"))};
-      await runFailing(${name}Platform(), ${options});`;
+      import { createJobs } from ${JSON.stringify(join(ROOT, "runtimes/app/mod.ts"))};
+      import { runFailing } from ${JSON.stringify(join(import.meta.dir, "failing.ts"))};
+      await runFailing(createJobs, ${JSON.stringify(options)});`;
     const child = Bun.spawn([...command, program], {
       cwd: ROOT,
       env: cleanEnv(),
@@ -43,11 +43,12 @@ for (const [name, command] of Object.entries(RUNTIMES)) {
   }
 
   test(`on ${name}`, async () => {
-    expectFailure(await run("{}"), /sendMail.*failing\.ts:12:\d+/);
+    expectFailure(await run(), /sendMail.*failing\.ts:12:\d+/);
   });
 
   test(`on ${name}, if a request fails`, async () => {
-    const { stack } = JSON.parse(await run("{ handler: sendByHttp }"));
+    using server = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data: (one) => one.terminate() } });
+    const { stack } = JSON.parse(await run({ url: `http://127.0.0.1:${server.port}/` }));
     expect(stack).toMatch(/^TypeError: .+\n( {4}at .+\n)* {4}at async .*sendByHttp .*failing\.ts:17:\d+/);
   });
 }

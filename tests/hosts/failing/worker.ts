@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { type InvocationContext, workersPlatform } from "../../../runtimes/cloudflare/mod.ts";
+import { createJobs } from "../../../runtimes/app/cloudflare.ts";
 import { runFailing } from "./failing.ts";
 
 export default {
-  async fetch(_request: Request, _env: unknown, ctx: InvocationContext): Promise<Response> {
-    await runFailing(workersPlatform({ ctx }), { maxAttempts: 2 });
+  async fetch(): Promise<Response> {
+    await runFailing(createJobs, { maxAttempts: 2 });
     return new Response("done");
   },
 };
