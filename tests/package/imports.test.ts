@@ -196,7 +196,7 @@ describe("the loop", () => {
     // TypeScript lets a read-only record pass for a writable one, so the records' own types stay inside too.
     const classes = inner.flatMap(({ text }) => text.match(/(?<=^export class )\w+/gm) ?? []);
     const writable = [...classes, "HeldJob", "Lease", "Claim", "Request", "OutgoingVerdict"];
-    expect(writable.filter((name) => used.includes(name)).sort()).toEqual(["AutoPrefetch", "Loop"]);
+    expect(writable.filter((name) => used.includes(name)).sort()).toEqual(["Loop"]);
   });
 
   test("reaches no package", () => {

@@ -1,4 +1,4 @@
-// needs: redis, registry, release
+// needs: history, redis, registry, release
 /** Tests the packed package in projects with default settings, and in those of `eddy init`. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
@@ -10,6 +10,7 @@ import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { pageAt } from "../support/pages.ts";
 import { sized } from "../support/sized.ts";
 import { Workerd } from "../support/workerd.ts";
+import { releasesOf } from "../upgrades/stored/releases.ts";
 
 /** How each project is type-checked and tested. `installs/first_week.test.ts` has the template `deno`. */
 const COMMANDS = {
@@ -18,6 +19,9 @@ const COMMANDS = {
   workers: ["npm run check", "npm test"],
   "workers-redis": ["npm run check", "npm test"],
 };
+
+const LAST_RELEASE = releasesOf("sqlite").at(-1)[0];
+const VERSIONS = [["today"], ["the last release", LAST_RELEASE]];
 
 /** Tools that projects install for development. They come from this repository, because they are large. */
 const TOOLS = ["@types/bun", "@types/node", "typescript", "wrangler"];
@@ -102,46 +106,27 @@ function freePort(): number {
 
 describe("a new project with the settings of `tsc --init`", () => {
   const WORKER = `
-import { defineWorker, queue } from "eddy";
+import { createJobs, queue } from "eddy/app";
 
 export const greetings = queue<{ name: string }>("greetings");
-export default defineWorker({
+export const jobs = createJobs({
   queues: [greetings.handle((job) => job.log.info(\`Hello, \${job.body.name}!\`))],
 });`;
 
-  /** Returns a program that enqueues a job and runs it. */
-  const programFor = (runtime: string, driver: string) => `
-import { drain, Producer } from "eddy";
-import { SqliteBroker } from "eddy/adapters/sqlite";
-import { ${driver}Sqlite } from "eddy/adapters/sqlite/${driver}";
-import { ${runtime}Platform } from "eddy/runtimes/${runtime}";
-import worker, { greetings } from "./worker.js";
+  const PROGRAM = `
+import { greetings, jobs } from "./worker.js";
 
-const platform = ${runtime}Platform();
-const broker = new SqliteBroker({ database: ${driver}Sqlite({ file: "${runtime}.sqlite" }) });
-await new Producer({ broker, platform }).enqueue(greetings, { name: "Ada" });
-await drain(worker, { broker, platform });
-await broker.close();`;
+await jobs.enqueue(greetings, { name: "Ada" });
+await jobs.drain();
+await jobs.close();`;
 
   const workerFor = (namespace: string) => `
-import {
-  createWorkersHandler,
-  DurableObjectBroker,
-  type ObjectNamespace,
-  queueObject,
-} from "eddy/runtimes/workers";
-import worker from "./worker.js";
+import { DurableObjectBroker, type ObjectNamespace } from "eddy/runtimes/workers";
+import { jobs } from "./worker.js";
 
-interface Bindings {
-  EDDY_QUEUE: ${namespace};
-}
-export class EddyQueue extends queueObject<Bindings>({ definition: worker }) {}
-export default createWorkersHandler<Bindings>({
-  definition: worker,
-  broker: (env) => new DurableObjectBroker({ namespace: env.EDDY_QUEUE }),
-  token: () => "token",
-  drain: false,
-});`;
+export class EddyQueue extends jobs.QueueObject {}
+void ((namespace: ${namespace}) => new DurableObjectBroker({ namespace }));
+export default { fetch: jobs.dashboard() };`;
 
   const TYPES = [
     { name: "no other types", options: "", namespace: "ObjectNamespace" },
@@ -165,16 +150,14 @@ export default createWorkersHandler<Bindings>({
       const files = {
         "package.json": '{ "type": "module" }',
         "worker.ts": WORKER,
-        "bun.ts": programFor("bun", "bun"),
-        "deno.ts": programFor("deno", "node"),
-        "node.ts": programFor("node", "node"),
+        "main.ts": PROGRAM,
         "workers.ts": workerFor(namespace),
       };
       for (const [file, text] of Object.entries(files)) await writeFile(join(project, file), text);
       await succeeds(`tsc --init && tsc ${options}`, project);
     });
 
-    test.each(["bun bun.js", "deno run -A deno.js", "node node.js"])("runs a job: %s", async (command) => {
+    test.each(["bun main.js", "deno run -A main.js", "node main.js"])("runs a job: %s", async (command) => {
       expect(await succeeds(command, project)).toContain("Hello, Ada!");
     });
 
@@ -184,6 +167,7 @@ export default createWorkersHandler<Bindings>({
       const workerd = await Workerd.start({
         entry: join(project, "workers.js"),
         objects: { EDDY_QUEUE: "EddyQueue" },
+        bindings: { EDDY_TOKEN: "token" },
         output: (text) => {
           output += text;
           if (output.includes("Hello, Ada!")) greeted.resolve();
@@ -223,54 +207,75 @@ void jobs.enqueue(greetings, { name: ${name} }).then(() => app.run()).then(conso
   );
 });
 
-for (const [template, commands] of Object.entries(COMMANDS)) {
-  test(template, async () => {
-    const init = `'${folder}/node_modules/.bin/eddy' init ${template} --template ${template}`;
-    const output = await succeeds(init, projects);
-    const project = join(projects, template);
-    const own = JSON.parse(await readFile(join(project, "package.json"), "utf8"));
-    expect(own.dependencies.eddy).toBe(`file:eddy-${manifest.version}.tgz`);
-    await link(project, Object.keys({ ...own.dependencies, ...own.devDependencies }));
-    if (template.startsWith("workers")) {
-      await cp(join(folder, WRANGLER_TYPES), join(project, WRANGLER_TYPES));
-      const port = String(freePort());
-      await writeFile(join(project, "package.json"), JSON.stringify(own).replaceAll("8787", port));
-    }
-    if (template === "workers-redis") {
-      const { url, token } = redis.gateway;
-      await writeFile(
-        join(project, ".dev.vars"),
-        `EDDY_TOKEN=dev\nEDDY_BROKER=${url}\nEDDY_BROKER_TOKEN=${token}\n`,
-      );
-    }
-    for (const command of commands) await succeeds(command, project);
-    const [, first = ""] = /^Run your first job:\n\n {2}(.+)$/m.exec(output) ?? [];
-    // Everything is installed already.
-    expect(first).toMatch(/^cd \S+ && \w+ install && /);
-    await prints("Hello, Ada!", first.replace(/\w+ install && /, ""), projects);
-    if (template !== "workers") return;
-    // The page's files replace those of the template.
-    for (const { file, body } of pageAt("docs/reference/cloudflare-workers.md").blocks)
-      if (file !== undefined) await writeFile(join(project, file), body);
-    for (const command of commands) await succeeds(command, project);
-    await prints("Hello, Ada!", "npm run hello", project);
-  });
+/** Makes a project with `eddy init`. With a release, it gets that release's files, and today's Eddy. */
+async function newProject(template: string, release?: string) {
+  const name = `${template}${release ?? ""}`;
+  const output = await succeeds(
+    `'${folder}/node_modules/.bin/eddy' init ${name} --template ${template}`,
+    projects,
+  );
+  const project = join(projects, name);
+  if (release !== undefined) {
+    await succeeds(`git -C '${ROOT}' archive ${release}:templates/${template} | tar -x`, project);
+    await succeeds(`sed -i 's/eddy-[0-9.]*tgz/eddy-${manifest.version}.tgz/' package.json`, project);
+    if (template.startsWith("workers")) await writeFile(join(project, ".dev.vars"), "EDDY_TOKEN=dev\n");
+  }
+  return { project, output };
 }
 
-test("workers-chat", async () => {
-  await succeeds(`'${folder}/node_modules/.bin/eddy' init workers-chat --template workers-chat`, projects);
-  const project = join(projects, "workers-chat");
-  await succeeds("npm install --silent && npm run check && npm test", project);
-  const port = freePort();
-  const chat = `-b cookies localhost:${port}/chats/$(cat id)`;
-  const value = { id: "1", role: "user", parts: [{ type: "text", text: "weather" }] };
-  const requests = [
-    `curl -sf --retry 60 --retry-delay 1 --retry-connrefused localhost:${port}/page.js | grep -c Approve`,
-    `curl -sfi -c cookies localhost:${port}/chats/new | grep -i ^location | grep -oE '[0-9a-f-]{69}' > id`,
-    `curl -sf --json '${JSON.stringify({ name: "message", value })}' ${chat}`,
-    `curl -sN ${chat}`,
-  ];
-  await prints("degrees", `npm run dev -- --port ${port} & ${requests.join(" && ")} || kill 0`, project);
+for (const [version, release] of VERSIONS) {
+  for (const [template, commands] of Object.entries(COMMANDS)) {
+    test(`${template} of ${version}`, async () => {
+      const { project, output } = await newProject(template, release);
+      const own = JSON.parse(await readFile(join(project, "package.json"), "utf8"));
+      expect(own.dependencies.eddy).toBe(`file:eddy-${manifest.version}.tgz`);
+      await link(project, Object.keys({ ...own.dependencies, ...own.devDependencies }));
+      if (template.startsWith("workers")) {
+        await cp(join(folder, WRANGLER_TYPES), join(project, WRANGLER_TYPES));
+        const port = String(freePort());
+        await writeFile(join(project, "package.json"), JSON.stringify(own).replaceAll("8787", port));
+      }
+      if (template === "workers-redis") {
+        const { url, token } = redis.gateway;
+        await writeFile(
+          join(project, ".dev.vars"),
+          `EDDY_TOKEN=dev\nEDDY_BROKER=${url}\nEDDY_BROKER_TOKEN=${token}\n`,
+        );
+      }
+      for (const command of commands) await succeeds(command, project);
+      const [, first = ""] = /^Run your first job:\n\n {2}(.+)$/m.exec(output) ?? [];
+      // Everything is installed already.
+      expect(first).toMatch(/^cd \S+ && \w+ install && /);
+      await prints("Hello, Ada!", first.replace(/\w+ install && /, ""), projects);
+      if (template !== "workers" || release !== undefined) return;
+      // The page's files replace those of the template.
+      for (const { file, body } of pageAt("docs/reference/cloudflare-workers.md").blocks)
+        if (file !== undefined) await writeFile(join(project, file), body);
+      for (const command of commands) await succeeds(command, project);
+      await prints("Hello, Ada!", "npm run hello", project);
+    });
+  }
+
+  test(`workers-chat of ${version}`, async () => {
+    const { project } = await newProject("workers-chat", release);
+    await succeeds("npm install --silent && npm run check && npm test", project);
+    const port = freePort();
+    const chat = `-b cookies localhost:${port}/chats/$(cat id)`;
+    const value = { id: "1", role: "user", parts: [{ type: "text", text: "weather" }] };
+    const requests = [
+      `curl -sf --retry 60 --retry-delay 1 --retry-connrefused localhost:${port}/page.js | grep -c Approve`,
+      `curl -sfi -c cookies localhost:${port}/chats/new | grep -i ^location | grep -oE '[0-9a-f-]{69}' > id`,
+      `curl -sf --json '${JSON.stringify({ name: "message", value })}' ${chat}`,
+      `curl -sN ${chat}`,
+    ];
+    await prints("degrees", `npm run dev -- --port ${port} & ${requests.join(" && ")} || kill 0`, project);
+  }, 300_000);
+}
+
+test("deno of the last release", async () => {
+  const { project } = await newProject("deno", LAST_RELEASE);
+  const commands = "deno install && deno task check && deno task test && deno task hello";
+  expect(await succeeds(commands, project)).toContain("Hello, Ada!");
 }, 300_000);
 
 test("docs/reference/cloudflare-workers.md has the settings of the template", async () => {

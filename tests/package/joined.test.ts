@@ -51,7 +51,7 @@ test("the exports have the same names in both forms, and the same ones are ident
     return lines;
   }
   const joined = await exportsOf("node");
-  expect(joined).toContain("./app StepError: StepError of .");
+  expect(joined).toContain("./adapter-kit BrokerError: BrokerError of ./app");
   expect(joined).toEqual(await exportsOf("default"));
 });
 
@@ -61,8 +61,7 @@ test("eddy/app loads at most a fifth as many files", () => {
 });
 
 const WORKER = `
-  import { StepError } from "eddy";
-  import { createJobs, queue } from "eddy/app";
+  import { createJobs, queue, StepError } from "eddy/app";
   const own = queue("own").workflow(async (run) => {
     const fail = () => { throw new Error("No"); };
     const error = await run.step("fail", fail, { maxAttempts: 1 }).catch((thrown) => thrown);

@@ -145,21 +145,26 @@ export class Project {
   }
 }
 
-/** A module whose `tryBrokers` returns the name of each broker, or why it is missing. It connects to none. */
+/** A module whose `tryBrokers` returns the scheme of each broker whose client has dialled, or why it could not. */
 export const TRY_BROKERS = `
-import * as bun from "eddy/runtimes/bun";
-import * as deno from "eddy/runtimes/deno";
-import * as node from "eddy/runtimes/node";
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { createJobs, queue } from "eddy/app";
 
-export async function tryBrokers() {
-  const { openBroker, chooseBroker, serveHttp } = globalThis.Bun ? bun : globalThis.Deno ? deno : node;
-  const opened = ["postgres", "http", "redis", "ws", "amqp"].map(async (scheme) => {
-    const spec = chooseBroker(scheme + "://127.0.0.1:9", { EDDY_BROKER_TOKEN: "token" });
-    return (await openBroker(spec, node.nodePlatform())).name;
-  });
-  const server = serveHttp({ host: "127.0.0.1", port: 0 }, () => new Response());
-  opened.push(server.then((one) => one.stop(0)).then(() => "server"));
-  return Promise.all(opened.map((one) => one.catch((error) => error.message)));
+async function tryBroker(scheme) {
+  const server = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const dialled = once(server, "connection").then(() => scheme);
+  const jobs = createJobs({ broker: scheme + "://127.0.0.1:" + server.address().port, log() {} });
+  const result = await Promise.race([dialled, jobs.enqueue(queue("work"), 1).catch((error) => error.message)]);
+  await jobs.close();
+  server.unref();
+  return result;
+}
+
+export function tryBrokers() {
+  process.env.EDDY_BROKER_TOKEN = "token";
+  return Promise.all(["postgres", "http", "redis", "ws", "amqp"].map(tryBroker));
 }`;
 
 export const OPTIONAL = [
@@ -168,9 +173,8 @@ export const OPTIONAL = [
   "@redis/client",
   "nats.ws",
   "@cloudamqp/amqp-client",
-  "@hono/node-server",
 ] as const;
 export const ALL_MISSING = OPTIONAL.map(
   (name) => `The package ${name} is missing. Run \`npm install ${name}\``,
 );
-export const ALL_FOUND = ["postgres", "redis", "redis", "nats", "rabbitmq", "server"];
+export const ALL_FOUND = ["postgres", "http", "redis", "ws", "amqp"];
