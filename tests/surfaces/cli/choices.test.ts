@@ -1,13 +1,14 @@
 /** Tests how a command chooses its broker and address, and Bun's Platform. */
 import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
-import { isLoopback, parseAddress } from "../../../runtimes/address.ts";
+import { parseAddress } from "../../../runtimes/address.ts";
 import {
   type BrokerSpec,
   chooseBroker,
   describeBroker,
   type NatsLogin,
 } from "../../../runtimes/brokers/spec.ts";
+import { isLoopbackHost } from "../../../src/util/loopback.ts";
 import { RunningCommand } from "./process.ts";
 
 const VERCEL = { KV_REST_API_URL: "https://kv.example", KV_REST_API_TOKEN: "kv", VERCEL_REGION: "fra1" };
@@ -170,9 +171,9 @@ describe("the address", () => {
 
   test("can be loopback or not", () => {
     for (const text of ["1", "localhost:1", "[::1]:1", "127.0.0.2:1"])
-      expect(isLoopback(parseAddress(text))).toBe(true);
+      expect(isLoopbackHost(parseAddress(text).host)).toBe(true);
     for (const text of ["0.0.0.0:1", "[::]:1", "10.0.0.1:1", "example.com:1"]) {
-      expect(isLoopback(parseAddress(text))).toBe(false);
+      expect(isLoopbackHost(parseAddress(text).host)).toBe(false);
     }
   });
 });
