@@ -30,7 +30,7 @@ export const cost: Bench = {
     }
     context.progress("the template workers");
     report("rows", await objectTemplateCosts(sleepers));
-    context.note(`The sleepers are ${sleepers} jobs in job.sleep.`);
+    context.note(`The sleepers are ${sleepers} runs in run.sleep.`);
     context.note("Commands inside scripts count. A job includes its enqueue and its share of the cron.");
   },
 };

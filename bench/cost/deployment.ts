@@ -14,7 +14,7 @@ const ENTRIES = { workers: "object_entry.ts", "workers-redis": "redis_entry.ts" 
 
 type Template = keyof typeof ENTRIES;
 
-/** Gives a template the measured worker, and Eddy's source instead of the package. */
+/** Gives a template the measured queues, and Eddy's source instead of the package. */
 function templatePlugin(template: Template): BunPlugin {
   const index = resolve(ROOT, "templates", template, "index.ts");
   return {
@@ -31,9 +31,11 @@ function templatePlugin(template: Template): BunPlugin {
             : resolve(ROOT, path.slice("eddy/".length), "mod.ts"),
       }));
       build.onLoad({ filter: /templates\/[\w-]+\/worker\.ts$/ }, async ({ path }) => {
-        const measured = `import worker from ${JSON.stringify(resolve(import.meta.dir, "worker.ts"))};`;
+        const measured = `import { env } from "cloudflare:workers";
+import { APPS } from ${JSON.stringify(resolve(import.meta.dir, "worker.ts"))};`;
         return {
-          contents: measured + (await Bun.file(path).text()).replace("queues: [greetings]", "worker"),
+          contents:
+            measured + (await Bun.file(path).text()).replace("queues: [greetings]", "...APPS[env.APP]"),
           loader: "ts",
         };
       });
@@ -60,7 +62,7 @@ export class Deployment {
       entry: resolve(import.meta.dir, ENTRIES[template]),
       plugins: [templatePlugin(template)],
       bindings: { ...variables, EDDY_TOKEN: TOKEN },
-      objects: { EDDY_QUEUE: "Metered" },
+      ...(template === "workers" && { objects: { EDDY_QUEUE: "Metered" } }),
     });
     try {
       return await work(new Deployment(workerd, variables.APP));

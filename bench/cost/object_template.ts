@@ -6,7 +6,7 @@
 import { Deployment, times } from "./deployment.ts";
 import type { Figure } from "./figure.ts";
 import type { Rows } from "./metered_object.ts";
-import { type Body, ORDERS } from "./worker.ts";
+import type { Body } from "./worker.ts";
 
 /** The gap between jobs that makes a million a month, in milliseconds. */
 const BUSY_GAP_MS = 2_600;
@@ -54,7 +54,6 @@ async function jobs(app: Deployment): Promise<Figure[]> {
   written("per job, at 23 a minute", await meter.perJob(20, 1, WAITS), 3);
   written("per job, at four an hour", await meter.perJob(3, 1, WAITS, LONG_GAP_MS));
   written("per job, in batches of 16", await meter.perJob(4, 16, {}), 1.2);
-  written("per job with five steps", await meter.perJob(4, 1, { ...WAITS, steps: 5 }));
   written("in an idle hour", await meter.count(() => app.call("/pass?ms=3600000")), 0);
   await times(4, () => app.enqueue(500, { body: {}, delayMs: 86_400_000 }));
   read("per dashboard poll, beside 2,000 delayed jobs", await meter.count(() => app.call("/v1/queues")), 60);
@@ -91,16 +90,17 @@ async function waits(app: Deployment, sleepers: number): Promise<Figure[]> {
     figures.push({ name: `written per ${name}`, value: rowsWritten / (3 * per) });
   };
   const invoke = (children: number) => app.enqueue(1, { body: { children } }).then(() => pass(children + 1));
-  await written("job with a sleep", 1, () =>
+  await written("run with five steps", 1, () => app.enqueue(1, { body: { steps: 5 } }).then(() => pass(1)));
+  await written("run with a sleep", 1, () =>
     app.enqueue(1, { body: { wait: "sleep" } }).then(() => pass(0, 1)),
   );
-  await written("job with a signal", 1, async () => {
+  await written("run with a signal", 1, async () => {
     const send = await app.enqueueWaiting();
     await pass(0);
     await send();
     await pass(1);
   });
-  await written("job with a child", 1, () => invoke(1));
+  await written("run with a child", 1, () => invoke(1));
   await written("child, among 40", 40, () => invoke(40));
   await times(sleepers / 500, () => app.enqueue(500, { body: { wait: "long" } }).then(() => pass(500)));
   const idle = await meter.count(() => app.call("/pass?ms=86400000"));
@@ -136,20 +136,21 @@ async function list(app: Deployment): Promise<Figure[]> {
 
 export async function objectOrderCosts(): Promise<Figure[]> {
   const figures: Figure[] = [];
-  for (const [APP, name] of ORDERS)
-    figures.push(await Deployment.run("workers", { APP }, (app) => order(app, name)));
+  figures.push(
+    await Deployment.run("workers", { APP: "workflow" }, (app) => order(app, "order, as a workflow")),
+  );
   const busy = (app: Deployment) => order(app, "order, at 23 a minute", BUSY_GAP_MS / 2, 23);
   figures.push(await Deployment.run("workers", { APP: "workflow" }, busy));
   return [...figures, ...(await Deployment.run("workers", { APP: "workflow" }, list))];
 }
 
-/** @param sleepers How many jobs sleep beside the last figure. A multiple of 500. */
+/** @param sleepers How many runs sleep beside the last figure. A multiple of 500. */
 export async function objectTemplateCosts(sleepers: number): Promise<Figure[]> {
   return [
     ...(await Deployment.run("workers", { APP: "one" }, jobs)),
     await Deployment.run("workers", { APP: "unrecorded" }, withoutHistory),
     await Deployment.run("workers", { APP: "tick" }, ticks),
-    ...(await Deployment.run("workers", { APP: "one" }, (app) => waits(app, sleepers))),
+    ...(await Deployment.run("workers", { APP: "waits" }, (app) => waits(app, sleepers))),
     ...(await objectOrderCosts()),
   ];
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { build, type Plugin } from "esbuild";
 
@@ -17,9 +17,11 @@ const WITHOUT_LUA_COMMENTS: Plugin = {
     })),
 };
 
-/** Returns the module behind `eddy/app`. Before 0.6.0, there was none with NATS. */
+/** Returns the module behind `eddy/app`. Up to 0.11.0 it was `workers.ts`, and before 0.6.0 none had NATS. */
 export function appOf(checkout: string, hasNats: boolean): string {
-  return resolve(checkout, `runtimes/app/${hasNats ? "workers_nats" : "workers"}.ts`);
+  if (hasNats) return resolve(checkout, "runtimes/app/workers_nats.ts");
+  const app = resolve(checkout, "runtimes/app/cloudflare.ts");
+  return existsSync(app) ? app : resolve(checkout, "runtimes/app/workers.ts");
 }
 
 /** Returns the source of the module that the package exports to Workers. */

@@ -6,9 +6,9 @@
  *
  * @module
  */
-import type { Job } from "../../src/mod.ts";
+import type * as Eddy from "../../runtimes/app/mod.ts";
 import { startNats } from "../../tests/support/nats_server.ts";
-import { load, ROOT, unpack } from "../../tests/upgrades/stored/releases.ts";
+import { ROOT, unpack } from "../../tests/upgrades/stored/releases.ts";
 import { alternate } from "../support/alternate.ts";
 import { median } from "../support/figures.ts";
 
@@ -18,34 +18,32 @@ interface Setup {
   readonly concurrency: number;
   readonly options?: object;
   readonly hasIds?: boolean;
-  readonly work?: (job: Job<unknown>) => Promise<unknown>;
 }
 
 /** Jobs per second. */
 type Rates = Readonly<Record<"enqueue" | "work", number>>;
 
-const [commit = "e183adf3", rounds = "31"] = process.argv.slice(2);
+const [commit = "8689419b", rounds = "31"] = process.argv.slice(2);
 const server = await startNats();
 
-async function measure({ root, jobs, concurrency, options, hasIds, work }: Setup): Promise<Rates> {
+async function measure({ root, jobs, concurrency, options, hasIds }: Setup): Promise<Rates> {
   const { NatsBroker } = await import(`${root}/adapters/nats/mod.ts`);
-  await using version = await load(root, new NatsBroker({ url: server.url, ...options }));
-  const { eddy, broker, platform } = version;
-  const queue = eddy.queue(crypto.randomUUID(), { dedupeWindow: 5_000 });
-  const bodies = Array.from({ length: jobs }, (_, body) => ({ body, ...(hasIds && { id: `${body}` }) }));
-  const startedAt = performance.now();
-  await new eddy.Producer({ broker, platform }).enqueueMany(queue, bodies);
-  const enqueuedAt = performance.now();
+  const { createJobs, queue }: typeof Eddy = await import(`${root}/runtimes/app/mod.ts`);
   const done = Promise.withResolvers<number>();
   let left = jobs;
-  const handle = async (job: Job<unknown>): Promise<void> => {
-    await work?.(job);
+  const handle = async (): Promise<void> => {
     if (--left === 0) done.resolve(performance.now());
   };
-  const definition = eddy.defineWorker({ queues: [queue.handle(handle, { concurrency })], log: () => {} });
-  const worker = await eddy.startWorker(definition, { broker, platform });
+  const work = queue(crypto.randomUUID(), { dedupeWindow: 5_000 }).handle(handle, { concurrency });
+  const broker = () => new NatsBroker({ url: server.url, ...options });
+  const app = createJobs({ broker, queues: [work], log: () => {} });
+  const bodies = Array.from({ length: jobs }, (_, body) => ({ body, ...(hasIds && { id: `${body}` }) }));
+  const startedAt = performance.now();
+  await app.enqueueMany(work, bodies);
+  const enqueuedAt = performance.now();
+  await app.start();
   const doneAt = await done.promise;
-  await worker.stop();
+  await app.close();
   return { enqueue: (1_000 * jobs) / (enqueuedAt - startedAt), work: (1_000 * jobs) / (doneAt - enqueuedAt) };
 }
 
@@ -60,10 +58,6 @@ async function compare(name: string, ...setups: [Setup, Setup]): Promise<void> {
   }
 }
 
-async function threeSteps(job: Job<unknown>): Promise<void> {
-  for (const name of ["a", "b", "c"]) await job.step(name, () => 1);
-}
-
 using release = unpack(commit);
 for (const concurrency of [1, 16]) {
   const today = { root: ROOT, jobs: 20_000, concurrency };
@@ -72,5 +66,4 @@ for (const concurrency of [1, 16]) {
 const plain = { root: ROOT, jobs: 3_000, concurrency: 16 };
 await compare("with and without ids", { ...plain, hasIds: true }, plain);
 await compare("indexed and plain", { ...plain, options: { index: true } }, plain);
-await compare("three steps and plain", { ...plain, work: threeSteps }, plain);
 await server.stop();

@@ -12,7 +12,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   edge: 27,
   rule: 6,
   requests: 36,
-  cost: 54,
+  cost: 48,
   chat: 9,
   link: 20,
   loopback: 13,

@@ -18,7 +18,7 @@ const ROUND_TRIP_MS = 10;
 const MODULES = [
   "adapters/memory.ts",
   "runtimes/app/mod.ts",
-  "src/compat/start_worker.ts",
+  "src/worker/worker.ts",
   "src/worker/drain/drain.ts",
 ];
 
@@ -76,12 +76,12 @@ async function run(eddy, mix: Mix, runner: string, seed: number): Promise<[strin
   await platform.pass(0);
   const isDone = () => backlogs.every(({ succeeded, plan }) => succeeded.size === plan.jobs);
   const work = async () => {
-    const running = await eddy.startWorker(worker, { broker, platform });
+    const running = await eddy.launchWorker(worker, { broker, platform });
     while (!isDone()) await platform.sleep(100);
     await running.stop();
   };
   const drain = async () => {
-    const budget = { maxMs: 900_000, ...(runner === "bounded" && { maxRequests: mix.maxRequests }) };
+    const budget = { maxTime: 900_000, ...(runner === "bounded" && { maxRequests: mix.maxRequests }) };
     const host = runner === "lasting" ? { onStart: (poll) => (poke = poll) } : {};
     while (!isDone()) {
       await eddy.hostedDrain(worker, { broker, platform, budget }, host);

@@ -157,9 +157,9 @@ describe("when a job runs again", () => {
     expect([page.text, page.of("reset")]).toEqual(["right", [""]]);
   });
 
-  test("only the text behind a run's last step is discarded", async () => {
+  test("a run keeps the text of its finished steps, and sends it again", async () => {
     const page = await watchRun(failsOnce);
-    expect([page.text, page.of("reset")]).toEqual(["intro saved right", ["intro saved "]]);
+    expect([page.text, page.of("reset")]).toEqual(["intro saved right", [""]]);
   });
 
   test("a page can resume after any event", async () => {
@@ -207,6 +207,7 @@ describe("when a job runs again", () => {
     const world = await start(async (job, say) => {
       await say("intro ");
       await say(job.attempt === 1 ? LONG : "second");
+      job.signal.throwIfAborted();
     });
     const page = await (await Reader.open(world)).pass(2_000);
     world.broker.fault = () => "lost";
@@ -275,7 +276,7 @@ describe("a run that waits", () => {
       };
       await run.step("answer", answer, { maxAttempts: 3, backoff: () => 10_000 });
     });
-    expect([page.text, page.of("reset")]).toEqual(["intro try 3", ["intro ", "intro "]]);
+    expect([page.text, page.of("reset")]).toEqual(["intro try 3", ["", ""]]);
   });
 
   test.each([{}, FREE_PLAN])("is polled rarely while it sleeps, and on time, with %j", async (limits) => {
