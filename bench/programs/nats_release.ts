@@ -1,6 +1,6 @@
 /**
- * Compares plain jobs on NATS with those of a release, and jobs that have records with plain ones. Prints the
- * medians of runs that take turns on one server.
+ * Compares plain jobs on NATS with those of a release from 0.3.0 on, and jobs that have records with plain
+ * ones. Prints the medians of runs that take turns on one server.
  *
  * `bun bench/programs/nats_release.ts [commit] [rounds]`
  *

@@ -4,6 +4,7 @@ import { seededRandom } from "../../../../runtimes/simulated.ts";
 import { sendSignal } from "../../../../src/job/waits/signal.ts";
 import { type Job, PermanentError, queue, type Run } from "../../../../src/mod.ts";
 import { define, drained } from "../../../support/draining.ts";
+import { abortOf } from "../../../support/handling.ts";
 import { defineWorker } from "../../../support/parts.ts";
 import { noStrayRejections, World, type WorldOptions } from "../../../support/world.ts";
 import { Reader } from "./reader.ts";
@@ -207,7 +208,7 @@ describe("when a job runs again", () => {
     const world = await start(async (job, say) => {
       await say("intro ");
       await say(job.attempt === 1 ? LONG : "second");
-      job.signal.throwIfAborted();
+      if (job.attempt === 1) await abortOf(job);
     });
     const page = await (await Reader.open(world)).pass(2_000);
     world.broker.fault = () => "lost";
