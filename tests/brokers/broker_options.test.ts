@@ -222,7 +222,7 @@ const VALID: readonly (readonly [string, object, string])[] = [
   ["redis", REDIS, "prefix sources onEvictions verifyEveryMs watchSilenceMs maxBodyBytes onWarning"],
   ["redis over TCP", { url: "rediss://host" }, "prefix sources onEvictions maxRequestBytes maxReplyBytes"],
   ["postgres", { client: () => [] }, "endsClient listen isHttp"],
-  ["nats", NATS, "prefix storage replicas connectTimeoutMs pingEveryMs leastMaxDeliver reconnectMaxMs"],
+  ["nats", NATS, "prefix storage replicas connectTimeoutMs pingEveryMs reconnectMaxMs"],
   ["rabbitmq", { url: "amqp://host" }, ""],
 ];
 

@@ -321,14 +321,14 @@ test("a transaction marks its customer's job, refuses a taken id, and can go on"
   expect(await jobs.for("north").find(mails, "2")).toBeUndefined();
 });
 
-test("a broker without keys gets no key, and its customers still see only their jobs", async () => {
-  const broker = wrapBroker(inMemory(), (one) => one);
-  const capabilities = new Set([...broker.capabilities].filter((one) => one !== "keys"));
+test("a basic broker gets no key from a customer", async () => {
+  const broker = inMemory();
+  Object.assign(broker, { capabilities: broker.capabilities.difference(new Set(["full"])) });
   const mails = named().handle(() => {});
-  const jobs = appOn({ ...broker, capabilities }, mails);
-  await jobs.for("north").enqueue(mails, 1, { id: "1" });
-  expect((await jobs.for("north").find(mails, "1")).key).toBeUndefined();
-  expect(await jobs.for("south").find(mails, "1")).toBeUndefined();
+  await appOn(broker, mails).for("north").enqueue(mails, 1);
+  const opened = broker.queue(mails.name, { leaseMs: 60_000, requestTimeoutMs: 1_000, dedupeWindowMs: 0 });
+  await opened.open();
+  expect((await opened.peek("ready", 9)).map(({ key }) => key)).toEqual([undefined]);
 });
 
 test("a call that fails after a refusal does not count the refused job as accepted", async () => {

@@ -16,3 +16,11 @@ test("a capability whose method is missing is named", () => {
     "capabilities lists exchange, but the queue has no method exchange",
   );
 });
+
+test("a harness has to know the kind of its broker", () => {
+  const broker = new MemoryBroker({ now: () => 0 });
+  const basic = { ...memoryHarness, isFull: false };
+  expect(() => checkDeclared(cases, basic, broker)).toThrow("the broker is full; set isFull");
+  Object.assign(broker, { capabilities: broker.capabilities.difference(new Set(["full"])) });
+  expect(() => checkDeclared(cases, memoryHarness, broker)).toThrow("capabilities does not list full");
+});

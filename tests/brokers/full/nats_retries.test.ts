@@ -75,10 +75,8 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     for (const id of ids) expect((await jobs.find(work, id)).failure.message).toContain(DOWN.trim());
   });
 
-  test("a retry without its error keeps its steps and its progress", async () => {
-    const steps = [];
+  test("a retry without its error keeps its progress", async () => {
     const work = queue(nats.name()).handle(async (job) => {
-      await job.step("charge", () => steps.push(job.id));
       await job.progress(50);
       if (job.attempt === 1) throw new Error(DOWN);
     }, LATER);
@@ -91,7 +89,6 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     expect(found.map(({ progress }) => progress)).toEqual(ids.map(() => 50));
     expect(await jobs.retryNow(work)).toMatchObject({ changed: ids.length });
     await untilEmpty(jobs, work.name);
-    expect(steps.toSorted()).toEqual(ids.toSorted());
   });
 
   test("retryNow finds tiny retries without their errors", async () => {

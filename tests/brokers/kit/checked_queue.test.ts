@@ -3,7 +3,13 @@ import { expect, test } from "bun:test";
 import { ACK, job, leaseId } from "../../../adapters/conformance/steps.ts";
 import { checkedQueue } from "../../../adapters/kit/checked_queue.ts";
 import { looseLimits } from "../../../adapters/kit/offers.ts";
-import { type BrokerQueue, type Delivery, MAX_ERROR_LENGTH, type Settlement } from "../../../src/broker.ts";
+import {
+  type BrokerQueue,
+  type Delivery,
+  isFullQueue,
+  MAX_ERROR_LENGTH,
+  type Settlement,
+} from "../../../src/broker.ts";
 
 const SETTINGS = { leaseMs: 1000, requestTimeoutMs: 1000, dedupeWindowMs: 1000 };
 const DELIVERY: Delivery = {
@@ -19,7 +25,7 @@ const DELIVERY: Delivery = {
 };
 
 /** An adapter's queue that records its calls. */
-function recorded(more: Partial<BrokerQueue> = {}) {
+function recorded(more: Partial<BrokerQueue> = {}, capabilities = []) {
   const calls: unknown[][] = [];
   const record =
     <T>(verb: string, reply: T) =>
@@ -27,7 +33,7 @@ function recorded(more: Partial<BrokerQueue> = {}) {
       calls.push([verb, ...args]);
       return reply;
     };
-  const broker = { name: "recorder", isClosed: false };
+  const broker = { name: "recorder", isClosed: false, capabilities: new Set(capabilities) };
   const queue = checkedQueue(broker, "work", SETTINGS, () => ({
     name: "work",
     limits: looseLimits(1000, 10),
@@ -41,8 +47,26 @@ function recorded(more: Partial<BrokerQueue> = {}) {
   return { broker, queue, calls };
 }
 
+const FULL_METHODS =
+  `sizes overview peek clear redrive pause resume find cancel forget deleteDead runNow signal
+  groups changeGroup limitKey limitedKeys readRecords writeRecords`.split(/\s+/);
+const ALL = Object.fromEntries(FULL_METHODS.map((name) => [name, async () => undefined]));
+
+test("a full broker's queue has to have every method", () => {
+  expect(recorded(ALL, ["full"]).queue).toContainKeys(FULL_METHODS);
+  expect(() => recorded({ ...ALL, peek: undefined, forget: undefined }, ["full"])).toThrow(
+    "The recorder broker lists the capability full, but lacks peek, forget",
+  );
+});
+
+test("a broker that does not list full is basic, whatever methods it has", () => {
+  const { queue } = recorded(ALL, ["dedupe", "commit"]);
+  expect(isFullQueue(queue)).toBe(false);
+  expect(FULL_METHODS.filter((name) => name in queue)).toEqual(FULL_METHODS.slice(0, 7));
+});
+
 test("a queue has to be open, and its broker not closed", async () => {
-  const { broker, queue, calls } = recorded({ sizes: async () => ({}) as never, runNow: async () => "dead" });
+  const { broker, queue, calls } = recorded(ALL, ["full"]);
   const words = { sizes: "count the jobs", runNow: "run now" };
   const verbs = {
     enqueue: () => queue.enqueue("request", [job("a")]),
@@ -94,10 +118,9 @@ test("a name or setting that cannot be used makes no queue", () => {
 });
 
 test("the adapter sees neither wrong arguments nor empty lists", async () => {
-  const { queue, calls } = recorded({
-    exchange: async () => ({ settled: [], renewed: [] }),
-    find: async () => undefined,
-  });
+  const { queue, calls } = recorded({ ...ALL, exchange: async () => ({ settled: [], renewed: [] }) }, [
+    "full",
+  ]);
   await queue.open();
   calls.length = 0;
   const retry: Settlement = { delivery: DELIVERY, verdict: { kind: "retry", delayMs: -1 } };

@@ -109,22 +109,6 @@ describe("an id chosen by the caller", () => {
     expect((await world.peek("ready")).map((one) => one.body)).toEqual(["4"]);
   });
 
-  test("is rejected if the delay is longer than the broker remembers ids", async () => {
-    const { world, producer } = setUp({ lacks: ["lastingIds", "commit"] });
-    const reminders = queue<unknown>("reminders", { dedupeWindow: 60_000 });
-    const late = producer.enqueueMany(reminders, [{ body: 1 }, { body: 2, id: "x", delay: 60_001 }]);
-    const error = await failure(late);
-    expect(error).toBeInstanceOf(TypeError);
-    expect(error.message).toBe(
-      "Invalid delay of 60001 ms for job 1 of queue reminders: the faulty broker forgets the job's id after 60000 ms. Shorten the delay, raise the queue's dedupeWindow, or leave out the id",
-    );
-    await producer.enqueueMany(reminders, [
-      { body: 1, delay: 60_001 },
-      { body: 2, id: "x", delay: 60_000 },
-    ]);
-    expect(await world.sizes("reminders")).toMatchObject({ delayed: 2 });
-  });
-
   test("is reported if a running job enqueues its successor with it, but not for other duplicates", async () => {
     const { world, producer } = setUp();
     const chain = queue<unknown>("chain");
@@ -231,7 +215,7 @@ describe("a request that fails", () => {
   }
 
   test("is not repeated if the broker does not remember request ids", async () => {
-    const { world, producer } = setUp({ lacks: ["dedupe"] });
+    const { world, producer } = setUp({ lacks: ["full"] });
     world.broker.fault = (asked) => (asked.verb === "enqueue" ? "replyLost" : undefined);
     expect(await failure(world.platform.run(producer.enqueue(work, 1)))).toBeInstanceOf(EnqueueError);
     expect(world.broker.count("enqueue")).toBe(1);
@@ -451,8 +435,8 @@ describe("a broker without some capabilities", () => {
   const sent = { delay: 5, priority: "high", id: "mine" } as const;
   for (const [capability, field, others] of [
     ["delay", "delay", { delay: 0, priority: "high", id: "mine" }],
-    ["priority", "priority", { delay: 5, priority: "normal", id: "mine" }],
-    ["dedupe", "id", { delay: 5, priority: "high" }],
+    ["full", "priority", { delay: 5, priority: "normal" }],
+    ["full", "id", { delay: 5 }],
   ] as const) {
     test(`without ${capability}: a job with ${field} is rejected, and nothing is sent`, async () => {
       const { world, producer } = setUp({ lacks: [capability] });

@@ -156,7 +156,7 @@ describe("the count of whole budgets", () => {
   });
 
   test("is the job's attempt on a broker that saves nothing", async () => {
-    const world = new World({ lacks: ["save"] });
+    const world = new World({ lacks: ["full"] });
     await world.add(1);
     await crons(world, work.handle(heeds, SOON), 8);
     expect(await world.peek("dead")).toMatchObject([{ attempts: 4 }]);

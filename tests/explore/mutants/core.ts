@@ -640,7 +640,7 @@ export const CORE: readonly Mutant[] = [
     name: "no-repeat-without-dedupe",
     loses: "where a second copy would count, nothing is enqueued again",
     file: "src/producer/requests.ts",
-    search: `overloaded || !supports(broker, "dedupe");`,
+    search: `overloaded || !isFullBroker(broker);`,
     replace: "overloaded;",
     tests: ["tests/core/producer/producer.test.ts"],
   },

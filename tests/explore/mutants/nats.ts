@@ -23,7 +23,7 @@ export const NATS: readonly Mutant[] = [
     name: "nats-max-deliver",
     loses: "a consumer that gives up jobs which still have attempts left is refused",
     file: "adapters/nats/streams/config.ts",
-    search: "if (maxDeliver > 0 && maxDeliver < leastMaxDeliver) {",
+    search: "if (maxDeliver > 0 && maxDeliver < LEAST_MAX_DELIVER) {",
     replace: "if (maxDeliver === 0) {",
     tests: REFUSALS,
   },
