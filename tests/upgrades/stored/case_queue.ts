@@ -5,16 +5,29 @@
  */
 import { that } from "../../../adapters/conformance/assert.ts";
 import type * as Ai from "../../../src/integrations/ai/mod.ts";
-import type * as Eddy from "../../../src/mod.ts";
-import type * as Schedules from "../../../src/schedules/mod.ts";
+import type * as Scheduling from "../../../src/schedules/mod.ts";
+import type * as Eddy from "./today.ts";
 
-/** The code of a release, or today's. Today's types describe both, because the API only grows. */
+/** The code of a release, or today's. Today's types stand for both. */
 export interface Version {
   readonly eddy: typeof Eddy;
-  readonly schedules: typeof Schedules | undefined;
+  readonly schedules: typeof Scheduling | undefined;
   readonly ai: typeof Ai | undefined;
   readonly broker: Eddy.Broker;
   readonly platform: Eddy.Platform;
+  /** True before 0.3.0, whose options had names such as `delayMs`. */
+  readonly lacksDurations?: boolean;
+}
+
+const DURATIONS = ["delay", "expires", "dedupeWindow", "for"];
+
+/** Returns options with the names that the version has for their durations. */
+export function spelled<T extends object>(
+  { lacksDurations }: Pick<Version, "lacksDurations">,
+  options: T,
+): T {
+  const nameOf = (name: string) => (lacksDurations && DURATIONS.includes(name) ? `${name}Ms` : name);
+  return Object.fromEntries(Object.entries(options).map(([name, value]) => [nameOf(name), value])) as T;
 }
 
 /** True from 0.5.0 on. That release also added `counts`. */
@@ -42,12 +55,17 @@ export class CaseQueue {
     const { eddy, broker, platform } = version;
     this.version = version;
     this.deps = { broker, platform };
-    this.definition = eddy.queue(name, { codec, dedupeWindowMs: DAY_MS } as Eddy.QueueOptions<unknown>);
+    this.definition = eddy.queue(name, spelled(version, { codec, dedupeWindow: DAY_MS }));
     this.producer = new eddy.Producer({ ...this.deps, requestTimeoutMs: SETTINGS.requestTimeoutMs });
   }
 
-  enqueue(body: unknown, options?: Eddy.EnqueueOptions): Promise<Eddy.Enqueued> {
-    return this.producer.enqueue(this.definition, body, options);
+  get schedules(): Eddy.Schedules {
+    const { Schedules } = { ...this.version.eddy, ...this.version.schedules };
+    return new Schedules(this.deps);
+  }
+
+  enqueue(body: unknown, options: Eddy.EnqueueOptions = {}): Promise<Eddy.Enqueued> {
+    return this.producer.enqueue(this.definition, body, spelled(this.version, options));
   }
 
   /** Opens the queue without a worker. */
@@ -57,9 +75,9 @@ export class CaseQueue {
     return queue;
   }
 
-  /** Drains the queue, and again until at least `count` jobs have run. Returns all jobs that ran. */
+  /** Drains the queue, and again until so many jobs have run, or a condition holds. Returns all jobs that ran. */
   async run(
-    count: number,
+    until: number | (() => Promise<boolean>),
     handler: Eddy.Handler<unknown> = () => {},
     options: Eddy.HandlerOptions = {},
     workerOptions: Eddy.WorkerOptions = {},
@@ -75,8 +93,8 @@ export class CaseQueue {
     const deadline = Date.now() + PATIENCE_MS;
     for (;;) {
       await eddy.drain(worker, { ...this.deps, log: () => {} });
-      if (ran.length >= count) return ran;
-      await pause(deadline, `Only ${ran.length} of ${count} jobs ran`);
+      if (typeof until === "number" ? ran.length >= until : await until()) return ran;
+      await pause(deadline, `${ran.length} jobs ran, and it still waits for ${until}`);
     }
   }
 }
@@ -89,6 +107,23 @@ export async function claimOne(queue: Eddy.BrokerQueue): Promise<readonly Eddy.D
     if (deliveries.length > 0) return deliveries;
     await pause(deadline, "No job became ready");
   }
+}
+
+/** Returns a broker that sends no more requests after the signal, like that of a killed process. */
+export function cutOff(broker: Eddy.Broker, signal: AbortSignal): Eddy.Broker {
+  const cut = <T extends object>(target: T): T =>
+    new Proxy(target, {
+      get(_, name) {
+        const value: unknown = Reflect.get(target, name);
+        if (typeof value !== "function") return value;
+        return (...args: unknown[]) => {
+          const isRequest = ["claim", "exchange", "settle", "renew", "abandon"].includes(String(name));
+          if (isRequest && signal.aborted) return Promise.reject(new Error("The worker is dead"));
+          return name === "queue" ? cut(value.apply(target, args)) : value.apply(target, args);
+        };
+      },
+    });
+  return cut(broker);
 }
 
 export async function pause(deadline: number, failure: string): Promise<void> {

@@ -17,7 +17,8 @@ import {
   take,
 } from "../../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Capability, Codec, Job, JobState, WorkerOptions } from "../../../src/mod.ts";
-import { CaseQueue, claimOne, DAY_MS } from "./case_queue.ts";
+import { CaseQueue, claimOne, DAY_MS, spelled } from "./case_queue.ts";
+import { checkDeadLetter } from "./job_step_cases.ts";
 
 export interface StoredCase {
   /** The case applies if the release's broker has these capabilities or methods. */
@@ -39,7 +40,6 @@ const ORDERED = { perKey: { ordered: true } };
 
 const bodies = (jobs: readonly Job<unknown>[]) => jobs.map(({ body }) => body);
 const attempts = (jobs: readonly Job<unknown>[]) => jobs.map(({ body, attempt }) => `${body} ${attempt}`);
-const schedulesOf = ({ version, deps }: CaseQueue) => new version.schedules!.Schedules(deps);
 const targetOf = ({ version, definition }: CaseQueue) => new CaseQueue(version, `${definition.name}-target`);
 
 /** Returns the fields that every release shows of its jobs. */
@@ -55,7 +55,7 @@ async function fillStates(queue: CaseQueue): Promise<string[]> {
   const port = await queue.open();
   await settle(port, await claimOne(port), DEAD);
   await queue.enqueue("ready", { id: "ready", priority: "low" });
-  await queue.enqueue("delayed", { id: "delayed", delayMs: DAY_MS });
+  await queue.enqueue("delayed", { id: "delayed", delay: DAY_MS });
   return listed(port, "ready", "delayed", "dead");
 }
 
@@ -95,8 +95,8 @@ export const CASES: Readonly<Record<string, StoredCase>> = {
   },
   delayed: {
     async store(queue) {
-      await queue.enqueue("tomorrow", { delayMs: DAY_MS });
-      await queue.enqueue("soon", { delayMs: SOON_MS });
+      await queue.enqueue("tomorrow", { delay: DAY_MS });
+      await queue.enqueue("soon", { delay: SOON_MS });
     },
     check: async (queue) => same(attempts(await queue.run(1)), ["soon 1"], "jobs"),
   },
@@ -197,7 +197,7 @@ export const CASES: Readonly<Record<string, StoredCase>> = {
       for (const id of ["ready", "delayed", "held", "dead"]) same((await port.find!(id))?.state, id, "find");
       same(await port.cancel!("ready"), "ready", "cancel");
       // Without lasting ids, a release took an id for a fixed time, whatever became of its job.
-      const again = await queue.enqueue("new", { id: "ready", delayMs: DAY_MS });
+      const again = await queue.enqueue("new", { id: "ready", delay: DAY_MS });
       same(again.duplicate, !hadLastingIds, "the id of the cancelled job is taken");
       for (const id of ["delayed", "dead"]) same(await port.runNow!(id), id, "runNow");
       // The old lease takes one of the two places.
@@ -218,7 +218,7 @@ export const CASES: Readonly<Record<string, StoredCase>> = {
     needs: ["keepDone"],
     async store(queue) {
       await queue.enqueue("done", { id: "done" });
-      await queue.run(1, () => BODY, { keepDone: { forMs: DAY_MS } });
+      await queue.run(1, () => BODY, { keepDone: spelled(queue.version, { for: DAY_MS }) });
       return listed(await queue.open(), "done");
     },
     async check(queue, jobs) {
@@ -230,13 +230,13 @@ export const CASES: Readonly<Record<string, StoredCase>> = {
   options: {
     needs: ["unique"],
     async store(queue) {
-      await queue.enqueue("expired", { delayMs: 100, expiresMs: 1 });
-      await queue.enqueue("first", { id: "a", unique: "untilStarted", expiresMs: DAY_MS });
+      await queue.enqueue("expired", { delay: 100, expires: 1 });
+      await queue.enqueue("first", { id: "a", unique: "untilStarted", expires: DAY_MS });
       await queue.enqueue("replaced", { id: "b", unique: "latest" });
     },
     async check(queue) {
       await queue.enqueue("second", { id: "a", unique: "untilStarted" });
-      await queue.enqueue("latest", { id: "b", unique: "latest", delayMs: 200 });
+      await queue.enqueue("latest", { id: "b", unique: "latest", delay: 200 });
       same(bodies(await queue.run(2)), ["first", "latest"], "jobs");
     },
   },
@@ -274,7 +274,7 @@ export const CASES: Readonly<Record<string, StoredCase>> = {
         await job.step("charge", () => BODY);
         job.progress(0.5);
         job.note("charged");
-        job.retry({ delayMs: DAY_MS });
+        job.retry(spelled(queue.version, { delay: DAY_MS }));
       });
       return (await queue.producer.find(queue.definition, "order"))?.notes;
     },
@@ -282,17 +282,13 @@ export const CASES: Readonly<Record<string, StoredCase>> = {
       const found = await queue.producer.find(queue.definition, "order");
       same([found?.progress, found?.notes], [0.5, notes], "progress and notes");
       await (await queue.open()).runNow!("order");
-      const results: unknown[] = [];
-      await queue.run(1, async (job) => {
-        results.push(await job.step("charge", () => "again"), await job.step("ship", () => "shipped"));
-      });
-      same(results, [BODY, "shipped"], "steps");
+      await checkDeadLetter(queue, "order", { charge: BODY });
     },
   },
   groups: {
     needs: ["followUps"],
     async store(queue) {
-      const members = [{ body: "first" }, { body: "last", delayMs: DAY_MS }];
+      const members = [{ body: "first" }, spelled(queue.version, { body: "last", delay: DAY_MS })];
       const whenDone = queue.version.eddy.jobFor(queue.definition, "all done");
       const [, last] = await queue.producer.enqueueMany(queue.definition, members, { whenDone });
       await queue.run(1);
@@ -308,16 +304,16 @@ export const CASES: Readonly<Record<string, StoredCase>> = {
     async store(queue) {
       const { every } = queue.version.schedules!;
       await queue.run(0, undefined, {}, yearly(queue));
-      await schedulesOf(queue).pause(queue.definition, "yearly");
-      await schedulesOf(queue).set(every("often", "2s", queue.definition, BODY));
-      return schedulesOf(queue).list(queue.definition);
+      await queue.schedules.pause(queue.definition, "yearly");
+      await queue.schedules.set(every("often", "2s", queue.definition, BODY));
+      return queue.schedules.list(queue.definition);
     },
     async check(queue, stored) {
-      const before = await schedulesOf(queue).list(queue.definition);
+      const before = await queue.schedules.list(queue.definition);
       same(JSON.parse(JSON.stringify(before)), stored, "schedules");
       const [first] = await queue.run(1, undefined, {}, yearly(queue));
       same([first?.id.split("@")[0], first?.body], ["often", BODY], "the scheduled job");
-      const after = await schedulesOf(queue).list(queue.definition);
+      const after = await queue.schedules.list(queue.definition);
       same(
         after.map(({ name, paused }) => `${name} ${paused}`),
         ["often false", "yearly true"],

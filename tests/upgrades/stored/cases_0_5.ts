@@ -6,12 +6,12 @@
  */
 import { same } from "../../../adapters/conformance/assert.ts";
 import type { Run } from "../../../src/mod.ts";
-import { type CaseQueue, DAY_MS } from "./case_queue.ts";
+import { DAY_MS } from "./case_queue.ts";
 import type { StoredCase } from "./cases.ts";
 import { ID, runCase, type Side } from "./run_case.ts";
 import { asleep, decline, order, SHIPPED } from "./run_cases.ts";
 
-/** With this value, Redis gives a journal a key of its own, and its queue format 4. */
+/** With this value, Redis gives a journal a key of its own. */
 const MEDIUM = "0".repeat(3_000);
 const HEADERS = { "X-Trace-Id": "a" };
 const AGAIN = { start: { body: null, again: true } };
@@ -19,8 +19,6 @@ const AGAIN = { start: { body: null, again: true } };
 class Price {
   readonly cents = 5;
 }
-
-const schedulesOf = ({ version, deps }: CaseQueue) => new version.schedules!.Schedules(deps);
 
 async function countVote(run: Run, side: Side): Promise<unknown> {
   const vote = await run.receive("vote");
@@ -36,14 +34,14 @@ export const CASES_0_5: Readonly<Record<string, StoredCase>> = {
     needs: ["followUps", "save"],
     async store(queue) {
       const [start, end] = [1, 2].map((days) => new Date(Date.now() + days * DAY_MS));
-      await schedulesOf(queue).set(
+      await queue.schedules.set(
         queue.version.schedules!.every("trial", "2s", queue.definition, 1, { start, end }),
       );
       return [Number(start), Number(end)];
     },
     async check(queue, bounds) {
       same(await queue.run(0), [], "jobs before the start");
-      const [trial] = await schedulesOf(queue).list(queue.definition);
+      const [trial] = await queue.schedules.list(queue.definition);
       same([trial?.start, trial?.end], bounds, "the start and the end");
     },
   },
@@ -125,7 +123,7 @@ export const CASES_0_5: Readonly<Record<string, StoredCase>> = {
   "run-urgent": {
     ...runCase({
       workflow: order,
-      options: { limits: { rate: { jobs: 1, perMs: DAY_MS } } },
+      options: { limits: { rate: { jobs: 1, per: DAY_MS } } },
       begin: (side) => asleep(side).then(() => side.act("cancel")),
       async finish(side) {
         same((await side.details())?.pending, "cancel", "the pending request");

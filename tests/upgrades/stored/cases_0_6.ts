@@ -27,7 +27,7 @@ export const CASES_0_6: Readonly<Record<string, StoredCase>> = {
     needs: ["limitKey"],
     async store(queue) {
       for (const id of ["a1", "a2"]) await queue.enqueue(id, { id, key: "a" });
-      await queue.producer.limitKey(queue.definition, "a", { rate: RATE });
+      await queue.producer.limitKey(queue.definition, "a", { rate: { jobs: 1, per: DAY_MS } });
       await queue.producer.limitKey(queue.definition, "b", { running: 1 });
       const port = await queue.open();
       await settle(port, await claimOne(port), ACK);

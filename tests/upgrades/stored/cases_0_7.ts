@@ -15,14 +15,14 @@ const fail = () => Promise.reject(new Error("busy"));
 export const CASES_0_7: Readonly<Record<string, StoredCase>> = {
   reminders: {
     async store(queue) {
-      for (const id of ["kept", "moved"]) await queue.enqueue(id, { id, delayMs: 30 * DAY_MS });
+      for (const id of ["kept", "moved"]) await queue.enqueue(id, { id, delay: 30 * DAY_MS });
     },
     async check(queue) {
       const { producer, definition } = queue;
       same((await producer.find(definition, "kept"))?.state, "delayed", "the state");
-      that((await queue.enqueue("again", { id: "kept", delayMs: 1 })).duplicate, "The id is free");
+      that((await queue.enqueue("again", { id: "kept", delay: 1 })).duplicate, "The id is free");
       await producer.cancel(definition, "moved");
-      await queue.enqueue("sooner", { id: "moved", delayMs: 1 });
+      await queue.enqueue("sooner", { id: "moved", delay: 1 });
       await producer.runNow(definition, "kept");
       same((await queue.run(2)).map(({ body }) => body).sort(), ["kept", "sooner"], "the jobs");
     },

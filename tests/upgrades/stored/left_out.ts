@@ -4,11 +4,11 @@
  * @module
  */
 import { shareOf } from "../../support/share.ts";
+import { JOB_STEP_CASES } from "./job_step_cases.ts";
 import { releasesOf, type Store, sampleOf } from "./releases.ts";
 import { RUN_CASES } from "./run_cases.ts";
-import { WORKFLOW_CASES } from "./workflow_cases.ts";
 
-const JOURNAL_CASES = Object.keys({ ...WORKFLOW_CASES, ...RUN_CASES });
+const JOURNAL_CASES = Object.keys({ ...JOB_STEP_CASES, ...RUN_CASES });
 const COMMITS = releasesOf("sqlite").map(([commit]) => commit);
 /** The releases that have all of these cases, without the last one, which always runs whole. */
 const EARLIER = COMMITS.slice(COMMITS.indexOf("87c04888"), -1);

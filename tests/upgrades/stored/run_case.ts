@@ -5,14 +5,13 @@
  */
 import type { GenericSchema } from "valibot";
 import { same, that } from "../../../adapters/conformance/assert.ts";
-import type * as Eddy from "../../../src/mod.ts";
-import { type CaseQueue, DAY_MS, derivesKeys, PATIENCE_MS, pause } from "./case_queue.ts";
+import { type CaseQueue, cutOff, DAY_MS, derivesKeys, PATIENCE_MS, pause } from "./case_queue.ts";
 import type { StoredCase } from "./cases.ts";
-import { cutOff } from "./workflow_cases.ts";
+import type * as Eddy from "./today.ts";
 
 export const ID = "run";
 /** The options of a workflow whose worker dies. */
-export const DYING: Eddy.WorkflowOptions = { leaseMs: 4_000, backoff: () => 0 };
+export const DYING: Eddy.WorkflowOptions = { lease: 4_000, backoff: () => 0 };
 
 type Ran = readonly [release: string, today: string];
 type Attempt = readonly [name: string, key: string];

@@ -10,10 +10,10 @@ import { CASES_0_5 } from "./cases_0_5.ts";
 import { CASES_0_6 } from "./cases_0_6.ts";
 import { CASES_0_7 } from "./cases_0_7.ts";
 import { CHAT_CASES, EDITED_CHAT } from "./chat_cases.ts";
+import { JOB_STEP_CASES } from "./job_step_cases.ts";
 import { RUN_CASES } from "./run_cases.ts";
-import { WORKFLOW_CASES } from "./workflow_cases.ts";
 
-const STEP_CASES = { ...CASES, ...WORKFLOW_CASES };
+const STEP_CASES = { ...CASES, ...JOB_STEP_CASES };
 const FIRST_RUN_CASES = { ...STEP_CASES, ...CHAT_CASES, ...RUN_CASES };
 const UP_TO_0_5 = { ...FIRST_RUN_CASES, ...CASES_0_5, "chat-edited": EDITED_CHAT };
 const UP_TO_0_6 = { ...UP_TO_0_5, ...CASES_0_6 };
@@ -39,7 +39,8 @@ export async function storeAll(
   const stored: Stored = {};
   for (const [name, { needs = [], except, codec, store }] of Object.entries(cases)) {
     if (needs.every(has) && broker.name !== except && !leftOut.includes(name))
-      stored[name] = (await store(new CaseQueue(release, name, codec))) ?? null;
+      stored[name] =
+        (await store(new CaseQueue({ ...release, lacksDurations: !withWorkflows }, name, codec))) ?? null;
   }
   return JSON.parse(JSON.stringify(stored));
 }

@@ -7,6 +7,7 @@
  * @module
  */
 import { Database } from "bun:sqlite";
+import { JOB_STEP_CASES } from "./job_step_cases.ts";
 import { hasWorkflows, load, ROOT, releasesOf, unpack } from "./releases.ts";
 import { checkAll, storeAll } from "./scenario.ts";
 
@@ -44,7 +45,11 @@ for (const [commit] of releasesOf("sqlite")) {
   const fixture = { writtenAt: Date.now(), stored, statements };
   if (release.ai) {
     // This proves that the cases expect the idempotency keys of the release.
-    const { failed } = await checkAll(release, stored, (name, result) => {
+    // Only today's code makes dead letters of the jobs with job.step.
+    const finishable = Object.entries(stored).filter(
+      ([name]) => name !== "steps" && !(name in JOB_STEP_CASES),
+    );
+    const { failed } = await checkAll(release, Object.fromEntries(finishable), (name, result) => {
       stored[name] = result ?? stored[name];
     });
     if (failed.length > 0) throw new Error(`${commit} cannot finish its own cases:\n${failed.join("\n")}`);
