@@ -12,9 +12,9 @@ import type { GroupMove, MovableQueue, MovingQueue } from "../job/groups/moving.
 import { hasJobSteps, readSaved } from "../job/saved.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
-import { adopt, rescueSchedules } from "../schedules/adopt.ts";
 import { assertMovable, countDoubled, hasSchedules, isSameStore, moveSchedules } from "../schedules/move.ts";
 import { ScheduleStore } from "../schedules/store.ts";
+import { adopt, rescueSchedules } from "../schedules/stored_as_jobs.ts";
 import { counted } from "../util/counted.ts";
 import type { FamilyMove } from "./families.ts";
 import { moveKept } from "./kept_messages.ts";
@@ -80,7 +80,7 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
   ) {
     const jobs = batch.jobs.filter((job) => !isSchedule(job));
     if (jobs.length < batch.jobs.length) {
-      // A batch that an earlier release left in flight hides its schedules from a search.
+      // A search does not find the schedules that are jobs of a batch in flight.
       await adopt(new ScheduleStore(source, platform), batch.jobs, true);
       schedules += await moveOwnSchedules(host, move);
     }
@@ -115,7 +115,7 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
   messages += await moveKept(move, platform, hasNoJob);
   if (grouped > 0) {
     host.warn(
-      `${counted(grouped, "job")} of ${source.name} belong to groups of an earlier release. If others of a group ran at the old broker, its last job will not come`,
+      `${counted(grouped, "job")} of ${source.name} carry their group, which no broker stores. If others of a group ran at the old broker, its last job will not come`,
     );
   }
   const { held } = await source.sizes();

@@ -5,7 +5,6 @@
  */
 import { MAIN_RECORD, type QueueRecord } from "../broker.ts";
 import { isManifest } from "../job/paused_keys/store.ts";
-import { adoptAll } from "./adopt.ts";
 import {
   DECLARED_SCHEDULES,
   isForgotten,
@@ -18,6 +17,7 @@ import { type Manifest, nextStep, type Phase, versionPrefix } from "./manifest.t
 import { replace } from "./replace.ts";
 import { assertRunnable } from "./runnable.ts";
 import type { ScheduleChange, ScheduleStore } from "./store.ts";
+import { adoptAll } from "./stored_as_jobs.ts";
 
 /** The schedules that a worker declares for a queue. */
 export interface Declared {

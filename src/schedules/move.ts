@@ -5,7 +5,6 @@
  * @module
  */
 import type { BrokerQueue, QueueRecord } from "../broker.ts";
-import { readUpgraded } from "./adopt.ts";
 import {
   deleted,
   dueAtOf,
@@ -16,6 +15,7 @@ import {
 } from "./entry.ts";
 import { assertRunnable } from "./runnable.ts";
 import type { ScheduleChange, ScheduleStore } from "./store.ts";
+import { readUpgraded } from "./stored_as_jobs.ts";
 
 /** True if the queue has schedules to move. */
 export async function hasSchedules(store: ScheduleStore): Promise<boolean> {
