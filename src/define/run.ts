@@ -6,11 +6,12 @@
 
 import type { Log } from "../log.ts";
 import type { Duration } from "../util/duration.ts";
+import type { BackoffFunction, BackoffOptions } from "./backoff_options.ts";
 import type { WithContext } from "./context.ts";
 import type { EnqueueOptions, QueueRef } from "./enqueue_options.ts";
 import type { Job } from "./job.ts";
 import type { JobResult, Returning } from "./result_type.ts";
-import type { InvokeOptions, SignalName, StepOptions, WaitOptions } from "./wait_options.ts";
+import type { SignalName, WaitOptions } from "./wait_options.ts";
 
 /**
  * One attempt of a step or an undo, as its function receives it. Take the app's `context` from here: a run
@@ -31,7 +32,11 @@ export interface Step extends WithContext {
 }
 
 /** The options that a step leaves out are those of its workflow. */
-export interface RunStepOptions<T = unknown> extends StepOptions {
+export interface RunStepOptions<T = unknown> {
+  /** How often the step runs before its error is thrown. */
+  readonly maxAttempts?: number | undefined;
+  /** The delay before its next attempt. */
+  readonly backoff?: BackoffOptions | BackoffFunction | undefined;
   /** The longest time of one attempt. */
   readonly timeout?: Duration | undefined;
   /**
@@ -43,7 +48,9 @@ export interface RunStepOptions<T = unknown> extends StepOptions {
   readonly hidden?: boolean | undefined;
 }
 
-export interface RunInvokeOptions<Result = unknown> extends InvokeOptions {
+export interface RunInvokeOptions<Result = unknown>
+  extends WaitOptions,
+    Omit<EnqueueOptions, "id" | "unique" | "maxDelay"> {
   /** Takes back the work of a child that has finished, like a step's `undo`. */
   readonly undo?: RunStepOptions<Result>["undo"];
 }
