@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { QueueSizes } from "../../src/broker.ts";
+import type { QueueCounts } from "../../src/producer/queue_control.ts";
 import {
   ANY_QUEUE_FLAG,
   BROKER_FLAG,
@@ -20,7 +20,7 @@ import { type Flags, type ParsedArgs, UsageError } from "./input/flags.ts";
 import type { Io } from "./output/io.ts";
 import { printable, printableJson } from "./output/printable.ts";
 import { showingProgress } from "./output/progress.ts";
-import type { ManagedQueue } from "./store/store.ts";
+import { ManagedQueue } from "./store/managed_queue.ts";
 import { withStore } from "./store/with_store.ts";
 
 /** The flags of all commands that look at queues. */
@@ -52,7 +52,11 @@ export interface AtQueue {
    * @param left returns how many jobs the work has left.
    * @param limit the most jobs that the work changes.
    */
-  showingProgress<T>(work: () => Promise<T>, left: (sizes: QueueSizes) => number, limit?: number): Promise<T>;
+  showingProgress<T>(
+    work: () => Promise<T>,
+    left: (counts: QueueCounts) => number,
+    limit?: number,
+  ): Promise<T>;
   /** Prints the result: `text`, or with `--json` the queue's name and `fields`. */
   print(text: string, fields: Readonly<Record<string, unknown>>): void;
 }
@@ -105,8 +109,9 @@ export function defineQueueCommand<const F extends Flags = Record<never, never>>
       const args: QueueArgs<F> = { flags: given, rest: others };
       command.check?.(args);
       if (name === undefined) throw new UsageError("Missing argument: QUEUE");
-      return await withStore(context, given, [name], async (store, worker) => {
-        const queue = await store.open(name, command.makes?.(args) === true);
+      const ifAbsent = command.makes?.(args) ? "create" : "refuse";
+      return await withStore(context, given, { names: [name], ifAbsent }, async ({ call, worker }) => {
+        const queue = new ManagedQueue(call, name);
         const { maxAttempts } = worker?.queues.find((one) => one.handler.queue.name === name)?.options ?? {};
         return await command.run({ ...atQueue(queue, context, given.json), maxAttempts }, args);
       });

@@ -7,13 +7,12 @@
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
-import { idToSegment } from "../../../src/util/id_paths.ts";
-import type { SavedJournal } from "../../../src/workflow/check.ts";
 import { type StoredQueue, type StoredRun, storedRuns } from "../../../src/workflow/check_queues.ts";
 import type { Io } from "../output/io.ts";
 import { allQueues, openQueue } from "../queues.ts";
-import { type Api, ApiError, request } from "../store/api.ts";
-import { apiStore, queueReports } from "../store/api_store.ts";
+import { type Api, callsTo } from "../store/api.ts";
+import { ManagedQueue } from "../store/managed_queue.ts";
+import { queueReports } from "../store/queue_reports.ts";
 
 /** The most jobs that the HTTP API lists. */
 export const MAX_LISTED = 1_000;
@@ -42,10 +41,11 @@ export async function queuesOfBroker(
 
 /** Returns the queues of the deployed app. */
 export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
-  return (await queueReports(api, [])).map(({ queue: name, sizes }) => ({
+  const call = callsTo(api);
+  return (await queueReports(call, [])).map(({ queue: name, sizes }) => ({
     name,
     async list(state) {
-      const queue = await apiStore(api, []).open(name, false);
+      const queue = new ManagedQueue(call, name);
       const jobs = await queue.peek(state, MAX_LISTED, { withBodies: false });
       const hasStepsOf = async (id: string): Promise<"job.step" | undefined> => {
         const { steps = {}, waitingFor, children, run } = (await queue.job(id, false)) ?? {};
@@ -57,7 +57,7 @@ export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
       const runs = jobs.map(
         (job): StoredRun => ({
           id: job.id,
-          read: () => ("run" in job ? journalAt(api, name, job.id) : hasStepsOf(job.id)),
+          read: () => ("run" in job ? queue.journal(job.id) : hasStepsOf(job.id)),
         }),
       );
       // Without a count, a full list may lack any number of jobs.
@@ -65,14 +65,4 @@ export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
       return { runs, unlisted: jobs.length < MAX_LISTED ? 0 : Math.max(0, count - MAX_LISTED) };
     },
   }));
-}
-
-async function journalAt(api: Api, queue: string, id: string): Promise<SavedJournal | undefined> {
-  const path = `/queues/${queue}/jobs/${idToSegment(id)}/journal`;
-  try {
-    return await request<SavedJournal>(api, path, { expects: "entries" });
-  } catch (error) {
-    if (error instanceof ApiError && error.reply.code === "unknown-job") return undefined;
-    throw error;
-  }
 }

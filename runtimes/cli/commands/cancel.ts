@@ -13,7 +13,7 @@ The run of a workflow is asked to end: a worker undoes its steps, and it keeps i
 it is. \`delete\` discards it.`,
   async run({ queue, print }, { rest }) {
     const [id = ""] = rest;
-    const changed = await queue.cancel(id);
+    const changed = await queue.change(id, "cancel");
     const was = changedFrom(changed, queue.name, id);
     const { run } = changed;
     const text = run

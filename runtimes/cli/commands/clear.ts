@@ -29,7 +29,8 @@ export default defineQueueCommand({
     const states = STATES.filter((state) => flags.state.map(storedState).includes(state));
     const cleared = await showingProgress(
       () => queue.clear(states),
-      (sizes) => states.reduce((sum, state) => sum + (state === "done" ? 0 : sizes[state]), 0),
+      ({ ready, delayed, failed }) =>
+        states.reduce((sum, state) => sum + { ready, delayed, dead: failed, done: 0 }[state], 0),
     );
     print(`Deleted ${counted(cleared, "job")}`, { cleared });
     return 0;

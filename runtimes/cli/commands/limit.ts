@@ -36,7 +36,7 @@ export default defineQueueCommand({
   },
   async run({ queue, io, print }, { flags: { key, running, rate: jobs, per: perMs, remove, json } }) {
     if (key === undefined) {
-      const limits = await queue.limitedKeys();
+      const { limits } = await queue.keys();
       if (json || limits.length === 0) print(`No key of ${queue.name} has a limit of its own`, { limits });
       else for (const one of limits) io.out(printable(limitedKeyLine(one)));
       return 0;

@@ -41,7 +41,7 @@ Use \`restart\` for it.`,
       const limit = flags.limit ?? MAX_REDRIVEN;
       const { redriven, refused } = await showingProgress(
         () => queue.redriveOldest(limit),
-        (sizes) => sizes.dead,
+        (counts) => counts.failed,
         limit,
       );
       report(refused);

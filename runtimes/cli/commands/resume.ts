@@ -32,7 +32,7 @@ the run started anything after the failure, such as an undo. Use \`restart\` the
       print(`Asked to resume ${id}, which was ${was}`, { id, was });
       return 0;
     }
-    await (key === undefined ? queue.resume() : queue.resumeKey(key));
+    await queue.resume(key);
     print(`Resumed ${key === undefined ? "" : `key ${key} of `}${queue.name}`, { paused: false, key });
     return 0;
   },

@@ -31,7 +31,7 @@ this ends its sleeps and backoffs.`,
     if (flags.retrying) return retryAll(at, flags.key);
     const { queue, print } = at;
     const [id = ""] = rest;
-    const changed = await queue.runNow(id);
+    const changed = await queue.change(id, "run-now");
     const { run } = changed;
     const was = changedFrom(changed, queue.name, id);
     const isChanged = was === "delayed" || was === "dead";

@@ -14,6 +14,7 @@ import { QUEUE_FLAGS } from "../queue_command.ts";
 import { act, countRuns, printPlan } from "../runs/action.ts";
 import { FILTER_FLAGS, isRelative, readFilter } from "../runs/filter.ts";
 import { printFailures, printRuns } from "../runs/list.ts";
+import { queueReports } from "../store/queue_reports.ts";
 import { withStore } from "../store/with_store.ts";
 
 const DEFAULT_LIMIT = 20;
@@ -51,8 +52,10 @@ with its zone, or Unix milliseconds.
     checkMode(flags);
     checkFlag("cursor", CURSOR, flags.cursor);
     if (action !== undefined) checkAction(action, flags, filter, queues, now);
-    return await withStore(context, flags, queues, async (store) => {
-      const at = { store: await store.runs(), io: context.io, json: flags.json };
+    return await withStore(context, flags, { names: queues, ifAbsent: "listDeclared" }, async (store) => {
+      // The API itself checks only a single name.
+      if (store.named.length > 1) await queueReports(store.call, store.named);
+      const at = { store, io: context.io, json: flags.json };
       if (action === undefined) {
         if (flags.failures) await printFailures(at, filter);
         else await printRuns(at, filter, flags.limit ?? DEFAULT_LIMIT, flags.cursor);

@@ -5,8 +5,13 @@ import { CommandError, UsageError } from "../input/flags.ts";
 import { printable, shownMoment } from "../output/printable.ts";
 import { table } from "../output/table.ts";
 import { defineQueueCommand, type QueueArgs } from "../queue_command.ts";
-import type { QueueSchedules, ScheduleAction } from "../store/store.ts";
-import { withStore } from "../store/with_store.ts";
+import { ManagedQueue, type ScheduleAction } from "../store/managed_queue.ts";
+import { queueReports } from "../store/queue_reports.ts";
+import { type ListedQueue, type Store, withStore } from "../store/with_store.ts";
+
+interface QueueSchedules extends ListedQueue {
+  readonly schedules: readonly ScheduleDetails[];
+}
 
 const DONE = {
   pause: "Paused",
@@ -36,7 +41,7 @@ schedule with this NAME:
   },
   async run(at, { rest: [action, name = ""] }) {
     const done = await at.queue.changeSchedule(action as ScheduleAction, name);
-    if (done === false || done === undefined) {
+    if (done === false) {
       const names = (await at.queue.schedules()).map((one) => one.name);
       const hint = names.length === 0 ? "It has none" : didYouMean(name, names);
       throw new CommandError(`Queue ${at.queue.name} has no schedule "${name}". ${hint}`);
@@ -65,14 +70,15 @@ async function showAll(
   flags: QueueArgs<Record<never, never>>["flags"],
 ): Promise<number> {
   const { io } = context;
-  return await withStore(context, flags, name === undefined ? [] : [name], async (store, worker) => {
-    const all = await store.schedules();
+  const names = name === undefined ? [] : [name];
+  return await withStore(context, flags, { names, ifAbsent: "listDeclared" }, async (store) => {
+    const all = await readAll(store);
     if (flags.json) {
       io.out(JSON.stringify(name === undefined ? all : all[0]));
       return 0;
     }
     const rows = all.flatMap((listed) => {
-      const inCode = worker?.schedules?.namesOf(listed.queue) ?? [];
+      const inCode = store.worker?.schedules?.namesOf(listed.queue) ?? [];
       return rowsOf(listed, inCode).map((row) => (name === undefined ? [listed.queue, ...row] : row));
     });
     const head = [...(name === undefined ? ["queue"] : []), "name", "when", "next", "last"];
@@ -80,6 +86,17 @@ async function showAll(
     else for (const line of table(head, rows)) io.out(printable(line));
     return 0;
   });
+}
+
+async function readAll({ call, named, listed }: Store): Promise<QueueSchedules[]> {
+  const queues: readonly ListedQueue[] =
+    listed ?? (named.length > 0 ? named.map((queue) => ({ queue })) : await queueReports(call, []));
+  const all: QueueSchedules[] = [];
+  for (const { queue, absent } of queues) {
+    const schedules = absent ? [] : await new ManagedQueue(call, queue).schedules();
+    all.push({ queue, schedules, ...(absent && { absent }) });
+  }
+  return all;
 }
 
 /** Returns the rows of a queue's schedules, and of those that begin when a worker starts. */

@@ -4,16 +4,21 @@
  * @module
  */
 import type { QueueSizes } from "../../../src/broker.ts";
+import type { QueueReport } from "../../../src/http/monitoring/queue_reports.ts";
 import { MAX_RUNS, type TroubledRuns } from "../../../src/producer/problems.ts";
 import { shownDuration } from "../../../src/util/duration_text.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
+import { CommandError } from "../input/flags.ts";
 import type { Io } from "../output/io.ts";
 import { limitsOf } from "../output/limits.ts";
 import { printable } from "../output/printable.ts";
 import { table } from "../output/table.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
-import type { CountedQueue, UnreadQueue } from "../store/store.ts";
-import { withStore } from "../store/with_store.ts";
+import { queueReports } from "../store/queue_reports.ts";
+import { type ListedQueue, type Store, withStore } from "../store/with_store.ts";
+
+type CountedQueue = ListedQueue & QueueSizes & Pick<QueueReport, "runs">;
+type UnreadQueue = Required<Pick<QueueReport, "queue" | "error">>;
 
 export default defineCommand({
   name: "stats",
@@ -26,8 +31,8 @@ limits it has, and how many of its ready jobs wait for another one of their key.
   flags: QUEUE_FLAGS,
   inEveryPartition: () => true,
   async run(context, { flags, positionals }) {
-    return await withStore(context, flags, positionals, async (store) => {
-      const rows = await store.sizes();
+    return await withStore(context, flags, { names: positionals, ifAbsent: "list" }, async (store) => {
+      const rows = await readRows(store);
       const counted = rows.filter((row) => !("error" in row));
       context.addToSum?.(counted);
       if (flags.json) context.io.out(JSON.stringify(rows));
@@ -56,6 +61,19 @@ limits it has, and how many of its ready jobs wait for another one of their key.
     printRows(io, sums);
   },
 });
+
+async function readRows({ call, named, listed }: Store): Promise<(CountedQueue | UnreadQueue)[]> {
+  const reports = new Map((await queueReports(call, named)).map((report) => [report.queue, report]));
+  return (listed ?? [...reports.values()]).map(({ queue }) => {
+    const report = reports.get(queue);
+    if (report === undefined)
+      return { queue, ready: 0, delayed: 0, held: 0, dead: 0, paused: false, absent: true };
+    const { sizes, runs, error } = report;
+    if (error !== undefined) return { queue, error };
+    if (sizes === null) throw new CommandError("The broker cannot count jobs");
+    return { queue, ...sizes, ...(runs && { runs }) };
+  });
+}
 
 function printRows(io: Io, rows: readonly (CountedQueue | UnreadQueue)[]): void {
   const cells = rows.map((row) => {

@@ -10,8 +10,8 @@ import { type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { CommandError } from "../input/flags.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import { assertThere, defineQueue, knownWorker, withBroker } from "../queues.ts";
-import { chosenApi } from "../store/api.ts";
-import { queueReports } from "../store/api_store.ts";
+import { callsTo, chosenApi } from "../store/api.ts";
+import { queueReports } from "../store/queue_reports.ts";
 import { picture, type View } from "../top/picture.ts";
 import { type ReadQueues, readBroker } from "../top/readings.ts";
 import { RecentReadings } from "../top/recent.ts";
@@ -43,7 +43,7 @@ If the output is no terminal, it prints a table each time, or with --json a line
     const { every: everyMs = DEFAULT_EVERY_MS, count = Number.POSITIVE_INFINITY, json } = flags;
     const api = chosenApi(flags, context);
     if (api !== undefined) {
-      const read = () => queueReports(api, positionals);
+      const read = () => queueReports(callsTo(api), positionals);
       return await watch(context, { read, source: api.url.origin, everyMs, count, json });
     }
     const known = await knownWorker(flags, context);

@@ -9,7 +9,7 @@ import { statusOf } from "../../../src/job/status.ts";
 import { parentOf } from "../../../src/job/waits/answers.ts";
 import { shownId } from "../../../src/names.ts";
 import type { AtQueue } from "../queue_command.ts";
-import type { ListEntry } from "../store/store.ts";
+import type { ListEntry } from "../store/managed_queue.ts";
 import { printable, printableJson, shownMoment } from "./printable.ts";
 import { shownAttempts, shownJobRef, shownReason, shownState, shownWaits } from "./states.ts";
 

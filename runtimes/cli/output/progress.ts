@@ -3,9 +3,9 @@
  *
  * @module
  */
-import type { QueueSizes } from "../../../src/broker.ts";
 import type { Platform } from "../../../src/platform.ts";
-import type { ManagedQueue } from "../store/store.ts";
+import type { QueueCounts } from "../../../src/producer/queue_control.ts";
+import type { ManagedQueue } from "../store/managed_queue.ts";
 import type { Io } from "./io.ts";
 
 /** The length of a bar in characters. */
@@ -41,9 +41,9 @@ export function steadyProgress(io: Io, platform: Pick<Platform, "now">): (text: 
 interface CountedWork {
   readonly io: Io;
   readonly platform: Pick<Platform, "setTimer">;
-  readonly queue: Pick<ManagedQueue, "sizes">;
+  readonly queue: Pick<ManagedQueue, "counts">;
   /** Returns how many jobs the work has left. */
-  readonly left: (sizes: QueueSizes) => number;
+  readonly left: (counts: QueueCounts) => number;
   /** The most jobs that the work changes. */
   readonly limit?: number;
 }
@@ -55,19 +55,18 @@ export async function showingProgress<T>(
   work: () => Promise<T>,
   { io, platform, queue, left, limit = Number.POSITIVE_INFINITY }: CountedWork,
 ): Promise<T> {
-  const sizes = io.showsProgress ? queue.sizes?.bind(queue) : undefined;
-  if (sizes === undefined) return await work();
-  const before = left(await sizes());
+  // If the jobs cannot be counted, the work goes on without a bar.
+  const before = io.showsProgress ? await queue.counts().then(left, () => undefined) : undefined;
+  if (before === undefined) return await work();
   let isOver = false;
   let cancel = () => {};
   const count = async () => {
-    const done = before - left(await sizes());
+    const done = before - left(await queue.counts());
     if (isOver) return;
     io.progress(progressBar(done, Math.min(before, limit)));
     wait();
   };
   const wait = () => {
-    // If the jobs cannot be counted, the work goes on without a bar.
     cancel = platform.setTimer(COUNT_EVERY_MS, () => void count().catch(() => {}));
   };
   wait();

@@ -85,12 +85,15 @@ export async function act(
 ): Promise<number> {
   const { count, queues, filter } = runs;
   if (!json) io.out(planOf(action, runs));
+  // One call without a queue covers all.
+  const wholeQueues = store.named.length > 0 ? store.named : [undefined];
   let all: BulkResult = { changed: 0, refused: [] };
   try {
-    for (const queue of takesAll(action, filter) ? store.wholeQueues : queues) {
+    for (const queue of takesAll(action, filter) ? wholeQueues : queues) {
       let page: BulkPage | undefined;
       do {
-        page = await store.act(action, { ...filter, queue }, page?.cursor);
+        const body: object = { ...filter, queue, cursor: page?.cursor };
+        page = await store.call<BulkPage>(`/runs/${action}`, { expects: "changed", body });
         all = withPage(all, page);
         io.progress(progressBar(Math.min(count, all.changed + all.refused.length), count, "runs"));
       } while (page.cursor !== undefined);

@@ -9,31 +9,45 @@ import { FAILING, groupFailures } from "../../../src/job/list/types.ts";
 import type { Io } from "../output/io.ts";
 import { printable, printableJson, shellWord, shortened, shownMoment } from "../output/printable.ts";
 import { table } from "../output/table.ts";
-import type { ManagedRuns } from "../store/store.ts";
+import type { Store } from "../store/with_store.ts";
 
 /** The most runs that the HTTP API returns at once. */
 const PAGE_LIMIT = 1_000;
 
 export interface RunsContext {
-  readonly store: ManagedRuns;
+  readonly store: Store;
   readonly io: Io;
   readonly json: boolean;
 }
 
 /** Yields pages until they have `limit` runs, or no cursor is left. A page may be short or empty. */
 export async function* runPages(
-  store: ManagedRuns,
+  store: Store,
   filter: RunFilter,
   limit = Number.POSITIVE_INFINITY,
   start?: string,
 ): AsyncGenerator<RunPage> {
   let [left, cursor] = [limit, start];
   do {
-    const page = await store.list(filter, { limit: Math.min(left, PAGE_LIMIT), cursor });
+    const page = await listPage(store, filter, { limit: Math.min(left, PAGE_LIMIT), cursor });
     yield page;
     left -= page.runs.length;
     cursor = page.cursor;
   } while (cursor !== undefined && left > 0);
+}
+
+async function listPage(
+  { call, named }: Store,
+  filter: RunFilter,
+  page: { readonly limit: number; readonly cursor: string | undefined },
+): Promise<RunPage> {
+  // The API filters by one queue only. Several are picked here.
+  const fields = Object.entries({ ...filter, ...page, queue: named.length === 1 ? named[0] : undefined });
+  const query = new URLSearchParams(
+    fields.flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]])),
+  );
+  const { runs, cursor } = await call<RunPage>(`/runs?${query}`, { expects: "runs" });
+  return { runs: runs.filter(({ queue }) => named.length === 0 || named.includes(queue)), cursor };
 }
 
 export async function printRuns(

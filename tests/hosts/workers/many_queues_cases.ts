@@ -1,6 +1,7 @@
 /** Tests the routes that need more requests than an invocation has on the free plan. */
 import { expect, test } from "bun:test";
-import { queueReports } from "../../../runtimes/cli/store/api_store.ts";
+import { callsTo } from "../../../runtimes/cli/store/api.ts";
+import { queueReports } from "../../../runtimes/cli/store/queue_reports.ts";
 import { sized } from "../../support/sized.ts";
 import { startTemplate, type TemplateOptions } from "./free_plan.ts";
 
@@ -20,7 +21,7 @@ export function manyQueuesCases(store: () => TemplateOptions, forgetScripts = ()
       };
       await app.workerd.json("/v1/queues/q29/pause", { method: "POST", headers });
       await forgetScripts();
-      const reports = await queueReports({ url, token: "test", platform: { fetch } }, []);
+      const reports = await queueReports(callsTo({ url, token: "test", platform: { fetch } }), []);
       expect(reports.map(({ queue, sizes }) => [queue, sizes?.paused])).toEqual(
         names.map((name) => [name, name === "q29"]),
       );

@@ -46,7 +46,7 @@ test("long work on a queue is shown by counting its jobs, only on a terminal", a
     const work = showingProgress(() => promise, {
       io,
       platform,
-      queue,
+      queue: { counts: () => queue.sizes() },
       left: ({ ready }) => ready,
       limit: 3,
     });
