@@ -127,18 +127,12 @@ export function jobsOn<Own extends Host>(
   const partitioned = partitions && partitionedHost(createWatched, settings, partitions);
   const host = partitioned ?? createWatched(settings);
   const wakingAll = waking(settings, () => seam.host ?? host);
-  const owns = ({ name }: QueueName): boolean =>
-    settings.hasWorker && worker().queues.some(({ handler }) => handler.queue.name === name);
-  const inApp = declaredBy((name) => {
-    try {
-      return settings.hasWorker
-        ? worker().queues.find(({ handler }) => handler.queue.name === name)?.handler.queue
-        : undefined;
-    } catch {
-      // An app that only enqueues may lack the variables to define its worker.
-      return undefined;
-    }
-  });
+  const ownQueue = (name: string) =>
+    settings.hasWorker
+      ? worker().queues.find(({ handler }) => handler.queue.name === name)?.handler.queue
+      : undefined;
+  const owns = ({ name }: QueueName): boolean => ownQueue(name) !== undefined;
+  const inApp = declaredBy(ownQueue);
   const declared: Declared = (queue) => forCustomer(inApp(queue), customerOf(Object(queue)));
   const secret = (request?: Request) => {
     const found = settings.streamSecret || apiToken(host.env);
@@ -189,7 +183,7 @@ export function jobsOn<Own extends Host>(
       customer,
     });
     const read = async <T>(call: (schedules: ScheduleMethods) => Promise<T>): Promise<T> => {
-      const { manage } = managing(settings.hasWorker ? worker().schedules : settings.schedules);
+      const { manage } = managing(settings.schedules);
       return await store().withPorts((ports) => call(manage({ ...ports, log: settings.log })));
     };
     const edit: typeof read = async (call) => {

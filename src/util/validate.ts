@@ -2,7 +2,7 @@
  * Checks options and other input with valibot. All errors are worded in one way:
  *
  * - `Invalid concurrency "4" for queue emails: expected a whole number from 1 to 100000`
- * - `Missing broker to start a worker: expected a broker, such as new MemoryBroker({ now })`
+ * - `Missing broker for the HTTP app: expected a broker, such as new RedisBroker({ url, token })`
  * - `Unknown option "retries" for queue emails. Did you mean "maxAttempts"?`
  *
  * The message of each schema is what stands after "expected".
@@ -164,7 +164,7 @@ export function having<T>(method: keyof T & string, expected: string) {
 
 /** Schemas for what a worker, a drain, a producer and the HTTP app run on. */
 export const PORTS = {
-  broker: having<Broker>("queue", "a broker, such as new MemoryBroker({ now })"),
+  broker: having<Broker>("queue", "a broker, such as new RedisBroker({ url, token })"),
   platform: having<Platform>("setTimer", "a platform, such as bunPlatform()"),
 };
 
@@ -172,7 +172,7 @@ export const PORTS = {
 export const DEFINITION = v.custom<object>((value) => {
   const { kind, queues } = (value ?? {}) as { kind?: unknown; queues?: unknown };
   return kind === "eddy-worker" && Array.isArray(queues);
-}, "a worker's definition. With createJobs, use the methods of jobs instead");
+}, "what jobs.worker() returns");
 
 /** A schema for an abort signal. */
 export const SIGNAL = having<AbortSignal>("addEventListener", "the signal of an AbortController");

@@ -12,7 +12,7 @@ import type { LogSink } from "../log.ts";
 import type { QueueView } from "../loop/views.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep } from "../util/async.ts";
-import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
+import { callable, options, PORTS, validate } from "../util/validate.ts";
 import type { EventListener, QueueStats } from "./events.ts";
 import { HandOver } from "./hand_over.ts";
 import { eventsOf, listenerIn } from "./listeners.ts";
@@ -60,7 +60,6 @@ const DEPS = options({
 
 /** Starts a worker. Rejects if an option cannot work, or if the broker cannot be used. */
 export async function launchWorker(definition: WorkerDefinition, deps: WorkerDeps): Promise<RunningWorker> {
-  validateValue("worker", DEFINITION, definition, "to start a worker");
   validate(DEPS, deps, "to start a worker");
   const { broker, platform } = deps;
   const inEmptyContext = platform.emptyContext && (await platform.emptyContext());
