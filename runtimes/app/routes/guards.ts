@@ -3,8 +3,8 @@
  *
  * @module
  */
+import { timingSafeEqual } from "hono/utils/buffer";
 import { isEddyError } from "../../../src/errors.ts";
-import { tokenMatcher } from "../../../src/http/auth.ts";
 import { consoleLog } from "../../platform/shared/console_log.ts";
 import type { RouteHandler } from "../host.ts";
 
@@ -16,7 +16,7 @@ export function refusal(status: number, code: string, error: string): Response {
 /** True if the request has this secret as its Bearer token. */
 export function hasBearer(request: Request, secret: string): Promise<boolean> {
   const given = /^Bearer +(.+)$/i.exec(request.headers.get("authorization") ?? "")?.[1];
-  return given === undefined ? Promise.resolve(false) : tokenMatcher(secret)(given);
+  return given === undefined ? Promise.resolve(false) : timingSafeEqual(secret, given);
 }
 
 /** Returns a route that reports a missing or wrong setting with status 503. */

@@ -7,18 +7,10 @@ import type { Mutant } from "./mutant.ts";
 
 export const HTTP: readonly Mutant[] = [
   {
-    name: "http-whole-token",
-    loses: "every byte of the token's hash is compared",
-    file: "src/http/auth.ts",
-    search: "for (let i = 0; i < a.length; i += 1) difference",
-    replace: "for (let i = 0; i < 2; i += 1) difference",
-    tests: ["tests/surfaces/http/token.test.ts"],
-  },
-  {
     name: "http-token-needed",
     loses: "without the right token nothing is served",
     file: "src/http/auth.ts",
-    search: "if (!(await isRead?.(given))) {",
+    search: "if (readToken === undefined || !(await timingSafeEqual(readToken, given))) {",
     replace: 'if (given === "") {',
     tests: ["tests/surfaces/http/guard.test.ts"],
   },

@@ -1,6 +1,5 @@
 /** Tests who may use the app: callers with the token, or without one, programs on this machine. */
 import { describe, expect, test } from "bun:test";
-import { tokenMatcher } from "../../../src/http/auth.ts";
 import { createApp, isLoopbackHost } from "../../../src/http/mod.ts";
 import { ask, definitionOf, expectRefusal, memoryBroker, openApp, platform } from "./fixture.ts";
 
@@ -25,6 +24,9 @@ describe("an app with a token", () => {
       "Bearer ",
       `Bearer ${TOKEN}x`,
       `Bearer ${TOKEN.slice(0, -1)}`,
+      `Bearer ${TOKEN.slice(0, -1)}x`,
+      `Bearer x${TOKEN.slice(1)}`,
+      `Bearer ${TOKEN.toUpperCase()}`,
       `Basic ${TOKEN}`,
       TOKEN,
     ];
@@ -114,13 +116,6 @@ describe("an app without a token", () => {
       expect([response.status, await response.json()]).toMatchObject([403, { code: "not-loopback" }]);
     }
   });
-});
-
-test("tokens are compared completely", async () => {
-  const matches = tokenMatcher("abcdef");
-  expect(await matches("abcdef")).toBe(true);
-  for (const given of ["abcdeg", "bbcdef", "abcde", "abcdeff", "", "ABCDEF"])
-    expect(await matches(given)).toBe(false);
 });
 
 test("loopback names", () => {
