@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import type { KeyLimit } from "../broker.ts";
+import { doubledMs, jittered } from "../util/jitter.ts";
 import type { QueueState } from "./queue_state.ts";
 import { NEVER } from "./times.ts";
 
@@ -28,10 +30,8 @@ export function nextPollMs(
   isWatched: boolean,
   nextDueMs: number | undefined,
 ): number {
-  const gapMs = isWatched
-    ? limits.safetyPollMs
-    : Math.min(limits.pollMaxMs, limits.pollMinMs * 2 ** Math.min(emptyPolls - 1, 30));
-  const jitteredMs = gapMs * (0.75 + random * 0.25);
+  const gapMs = isWatched ? limits.safetyPollMs : doubledMs(emptyPolls, limits.pollMinMs, limits.pollMaxMs);
+  const jitteredMs = jittered(gapMs, random, 0.75);
   return nextDueMs === undefined ? jitteredMs : Math.min(jitteredMs, Math.max(0, nextDueMs) + DUE_MARGIN_MS);
 }
 
@@ -108,7 +108,7 @@ export function pollGapMs(
 ): number {
   const leastMs = Math.max(options.pollMinMs, isRemote ? REMOTE_POLL_GAP_MS.least : 0);
   const mostMs = Math.min(options.pollMaxMs, isRemote ? REMOTE_POLL_GAP_MS.most : LOCAL_POLL_GAP_MS);
-  return Math.max(leastMs, Math.min(mostMs, leastMs * 2 ** (emptyPolls - 1)));
+  return Math.max(leastMs, doubledMs(emptyPolls, leastMs, mostMs));
 }
 
 /** Returns when a poll costs no extra request, because it takes the place of a renewal. */

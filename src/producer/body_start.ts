@@ -3,8 +3,10 @@
  *
  * @module
  */
+
 import type { PeekOptions, RawBody } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
+import { toHex } from "../util/hex.ts";
 
 /** Whether a reply has whole bodies, none, or the start of each. */
 export type ShownBodies = boolean | "start";
@@ -26,7 +28,7 @@ export function bodyStart(body: RawBody): string {
     const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
     return decoder.decode(bytes.subarray(0, MAX_TEXT_BYTES), { stream: isCut }) + (isCut ? "…" : "");
   } catch {
-    const pairs = Array.from(bytes.subarray(0, MAX_BINARY_BYTES), (one) => one.toString(16).padStart(2, "0"));
-    return `binary: ${pairs.join(" ")}${bytes.length > MAX_BINARY_BYTES ? "…" : ""}`;
+    const pairs = toHex(bytes.subarray(0, MAX_BINARY_BYTES), " ");
+    return `binary: ${pairs}${bytes.length > MAX_BINARY_BYTES ? "…" : ""}`;
   }
 }

@@ -3,8 +3,10 @@
  *
  * @module
  */
+
 import { BrokerError, noError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
+import { doubledMs, jittered } from "./jitter.ts";
 
 /**
  * Returns the result of `work`, or rejects with a {@linkcode BrokerError} after `ms`. Adapters have deadlines
@@ -104,9 +106,7 @@ export function ignoreRejection(answer: unknown): void {
  * @param random a number in [0, 1).
  */
 export function fullJitter(attempt: number, random: number, baseMs: number, maxMs: number): number {
-  // The limit keeps the power finite. maxMs is reached long before.
-  const ceiling = Math.min(maxMs, baseMs * 2 ** Math.min(attempt - 1, 31));
-  return Math.floor(random * ceiling);
+  return Math.floor(jittered(doubledMs(attempt, baseMs, maxMs), random));
 }
 
 /**

@@ -29,7 +29,7 @@ import { entryOf } from "../job/list/entries.ts";
 import { changeSaved, readSaved } from "../job/saved.ts";
 import { EncodedValue, MAX_SIGNAL_LENGTH, signalUnlessOver, storedName } from "../job/waits/signal.ts";
 import type { Platform } from "../platform.ts";
-import { sleep, withDeadline } from "../util/async.ts";
+import { fullJitter, sleep, withDeadline } from "../util/async.ts";
 import { type Duration, duration } from "../util/duration.ts";
 import { flag, isRecord, options, validate, validateValue } from "../util/validate.ts";
 import { entriesOf } from "./journal/details.ts";
@@ -274,7 +274,7 @@ class Sending {
       const write = { now: Math.floor(platform.wallNow()), version: platform.randomId() };
       if (await this.#call("writeRecords", true, (queue) => changeKept(queue, this.#id, write, change)))
         return;
-      await sleep(platform, platform.random() * Math.min(10 * 2 ** conflicts, 1_000));
+      await sleep(platform, fullJitter(conflicts + 1, platform.random(), 10, 1_000));
     }
   }
 

@@ -83,7 +83,8 @@ describe("imports", () => {
   test("of the AI SDK are in eddy/ai only, and its client has no code of the server", () => {
     const others = ROOMS.filter((one) => one !== "ai" && one !== "tests");
     expect(others.flatMap((one) => wrongImports((_, to) => room(to) !== "ai", one))).toEqual([]);
-    const client = /^ai$|\/(ai\/(client|transcript|protocol)|clients\/stream|streams\/parts)\.ts$/;
+    const client =
+      /^ai$|\/(ai\/(client|transcript|protocol)|clients\/stream|streams\/parts|util\/jitter)\.ts$/;
     expect(wrongImports(({ path }, to) => !client.test(path) || client.test(to), "ai")).toEqual([]);
   });
 

@@ -7,6 +7,7 @@
 
 import type { Authenticator } from "nats.ws";
 import * as v from "valibot";
+import { fromBase64Url } from "../../kit/core.ts";
 import { textThat } from "../../kit/options.ts";
 import { nats } from "./library.ts";
 import { type NkeySignature, signNonce } from "./nkey_signature.ts";
@@ -126,7 +127,7 @@ function signingLogin(seed: string, jwt?: string): Login {
 function expiredAt(jwt = ""): string | undefined {
   try {
     const [, claims = ""] = jwt.split(".");
-    const endMs = 1_000 * JSON.parse(atob(claims.replaceAll("-", "+").replaceAll("_", "/"))).exp;
+    const endMs = 1_000 * JSON.parse(new TextDecoder().decode(fromBase64Url(claims))).exp;
     return endMs > 0 && endMs <= Date.now() ? new Date(endMs).toISOString() : undefined;
   } catch {
     return undefined;

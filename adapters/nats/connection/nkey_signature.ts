@@ -7,6 +7,9 @@
  * @module
  */
 
+import { fromBase64Url, toBase64 } from "../../kit/core.ts";
+import { crc16 } from "../../kit/crc16.ts";
+
 /** The fields of a login that prove who the user is. */
 export interface NkeySignature {
   /** The user's public key. */
@@ -28,25 +31,14 @@ export async function signNonce(seed: string, nonce: string): Promise<NkeySignat
   const key = await crypto.subtle.importKey("pkcs8", pkcs8, "Ed25519", true, ["sign"]);
   const { x = "" } = await crypto.subtle.exportKey("jwk", key);
   const signature = await crypto.subtle.sign("Ed25519", key, new TextEncoder().encode(nonce));
-  return { nkey: userNkey(x), sig: btoa(String.fromCharCode(...new Uint8Array(signature))) };
+  return { nkey: userNkey(x), sig: toBase64(new Uint8Array(signature)) };
 }
 
 function userNkey(base64Url: string): string {
-  const key = atob(base64Url.replaceAll("-", "+").replaceAll("_", "/"));
-  const bytes = [USER_PREFIX, ...Array.from(key, (byte) => byte.charCodeAt(0))];
+  const bytes = [USER_PREFIX, ...fromBase64Url(base64Url)];
   const checksum = crc16(bytes);
   const digits = regroup([...bytes, checksum & 0xff, checksum >> 8], 8, 5);
   return digits.map((digit) => BASE32[digit]).join("");
-}
-
-/** Returns the CRC-16/XMODEM. */
-function crc16(bytes: readonly number[]): number {
-  let crc = 0;
-  for (const byte of bytes) {
-    crc ^= byte << 8;
-    for (let bit = 0; bit < 8; bit += 1) crc = ((crc << 1) ^ (crc & 0x8000 ? 0x1021 : 0)) & 0xffff;
-  }
-  return crc;
 }
 
 /** Returns the same bits in groups of another size. Drops the bits that do not fill a last group. */

@@ -4,7 +4,9 @@
  *
  * @module
  */
+
 import { isHeaderName, isHeaderValue } from "../../../src/broker.ts";
+import { toHex } from "../../kit/core.ts";
 
 /** Encoding can triple a header. Within this size, a copy stays below the server's 64 kB for headers. */
 const MAX_ENCODED_BYTES = 32_000;
@@ -39,8 +41,7 @@ export function addForeign(headers: Record<string, string>, foreign: readonly Fo
 
 /** A name cannot have `%`, so `_` stands for it: `X.Größe` becomes `x_2egr_c3_b6_c3_9fe`. */
 function encodedName(name: string): string {
-  const escaped = (text: string): string =>
-    Array.from(new TextEncoder().encode(text), (byte) => `_${byte.toString(16).padStart(2, "0")}`).join("");
+  const escaped = (text: string): string => `_${toHex(new TextEncoder().encode(text), "_")}`;
   return name
     .toLowerCase()
     .replace(/[^\w-]+/g, escaped)

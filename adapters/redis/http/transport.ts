@@ -9,6 +9,7 @@
  */
 
 import type { Redis, Requester, UpstashRequest, UpstashResponse } from "@upstash/redis";
+import { toHex } from "../../kit/core.ts";
 import {
   badResponse,
   connectionFailure,
@@ -60,7 +61,7 @@ const digests = new Map<string, string>();
 
 async function computeDigest(script: string): Promise<string> {
   const bytes = new Uint8Array(await crypto.subtle.digest("SHA-1", new TextEncoder().encode(script)));
-  const digest = Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  const digest = toHex(bytes);
   digests.set(script, digest);
   return digest;
 }

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import { crc16 } from "../../kit/crc16.ts";
 import { connectionFailure, type RequestFailure } from "../connection/errors.ts";
 import type { RedisClient } from "../connection/transport.ts";
 import { type RedisSettings, unusableRedis } from "../settings.ts";
@@ -111,10 +112,5 @@ function fenced(script: string): string {
 
 /** Returns the slot of an ASCII tag, from its CRC-16. The library does not export its own function. */
 function slotOf(tag: string): number {
-  let crc = 0;
-  for (const letter of tag) {
-    crc ^= letter.charCodeAt(0) << 8;
-    for (let bit = 0; bit < 8; bit++) crc = ((crc << 1) ^ (crc & 0x8000 ? 0x1021 : 0)) & 0xffff;
-  }
-  return crc % 16_384;
+  return crc16(new TextEncoder().encode(tag)) % 16_384;
 }

@@ -12,6 +12,7 @@
  * @module
  */
 import { partsOf, type StoredPart, type StreamPart } from "../../job/streams/parts.ts";
+import { doubledMs, jittered } from "../../util/jitter.ts";
 
 export type { StreamPart };
 
@@ -162,7 +163,7 @@ export class JobStream<Value = unknown, Result = unknown> {
       } catch (error) {
         if (error instanceof StreamError) throw error;
         if (signal?.aborted) return;
-        pauseMs = Math.min(RETRY_MS.first * 2 ** failures++, RETRY_MS.most) * (1 + Math.random() / 2);
+        pauseMs = jittered(doubledMs(++failures, RETRY_MS.first, RETRY_MS.most), Math.random(), 1, 1.5);
         this.error = error;
         yield [];
       } finally {

@@ -227,8 +227,8 @@ export const CORE: readonly Mutant[] = [
     name: "jitter",
     loses: "a fleet that failed together does not come back together",
     file: "src/util/async.ts",
-    search: "return Math.floor(random * ceiling);",
-    replace: "return Math.floor(ceiling);",
+    search: "return Math.floor(jittered(doubledMs(attempt, baseMs, maxMs), random));",
+    replace: "return Math.floor(doubledMs(attempt, baseMs, maxMs));",
     tests: ["tests/core/loop/errors.test.ts", "tests/core/worker/verdicts.test.ts"],
   },
   {

@@ -6,6 +6,7 @@
  *
  * @module
  */
+
 import type {
   FollowUpOutbox,
   FollowUpRoute,
@@ -14,6 +15,7 @@ import type {
 import { BrokerError, describeThrown, InvalidOptionError } from "../../../../src/errors.ts";
 import type { LogSink } from "../../../../src/log.ts";
 import type { CancelTimer, Platform } from "../../../../src/platform.ts";
+import { jittered } from "../../../../src/util/jitter.ts";
 import type { ObjectContext, ObjectNamespace } from "../../types.ts";
 
 /** The longest call of another object, in milliseconds. */
@@ -179,7 +181,7 @@ export class OutboxRelay {
       return 0;
     } catch (error) {
       // The pause grows with the age of the oldest job. Unlike a count in memory, that survives an eviction.
-      const grownMs = Math.round((Math.min(waitedMs, RETRY_MS.most) * (1 + platform.random())) / 2);
+      const grownMs = Math.round(jittered(Math.min(waitedMs, RETRY_MS.most), platform.random(), 0.5));
       const isOverloaded = error instanceof BrokerError && error.overloaded;
       const retryInMs = Math.max(grownMs, isOverloaded ? RETRY_MS.overloaded : RETRY_MS.least);
       log(

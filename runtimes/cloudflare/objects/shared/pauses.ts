@@ -4,6 +4,7 @@
  * @module
  */
 
+import { doubledMs, jittered } from "../../../../src/util/jitter.ts";
 import type { DrainReport } from "../../../../src/worker/drain/drain.ts";
 
 const RETRY_MS = { first: 1_000, longest: 60_000 } as const;
@@ -13,7 +14,7 @@ const RETRY_MS = { first: 1_000, longest: 60_000 } as const;
  * up to a quarter shorter at random, so that objects do not retry in step.
  */
 export function retryPauseMs(retries: number, random: number): number {
-  return Math.ceil(Math.min(RETRY_MS.first * 2 ** retries, RETRY_MS.longest) * (1 - random / 4));
+  return Math.ceil(jittered(doubledMs(retries + 1, RETRY_MS.first, RETRY_MS.longest), random, 1, 0.75));
 }
 
 /** True if a drain left jobs that the next drain can run at once. */
