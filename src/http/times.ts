@@ -6,6 +6,7 @@
 
 import * as v from "valibot";
 import type { DurationSchema } from "../util/duration.ts";
+import { parseDuration } from "../util/parse_duration.ts";
 import { isRecord, options } from "../util/validate.ts";
 
 /** The name in milliseconds of each duration. The description of the API lists these. */
@@ -46,8 +47,10 @@ function withMilliseconds<const Entries extends v.ObjectEntries>(
       const refuse = (message: string): void =>
         addIssue({ message, path: [{ type: "object", origin: "value", input: fields, key, value }] });
       if (name in fields) refuse(`${name} or ${key}, not both`);
+      else if (typeof value === "string" && parseDuration(value) >= 0)
+        refuse(`milliseconds. For a duration, use ${name}`);
       else if (!Number.isInteger(value) || !v.is(entry, value))
-        refuse(`${(entry.wrapped ?? entry).message}. For a duration, use ${name}`);
+        refuse(String((entry.wrapped ?? entry).message));
       fields[name] = value;
       delete fields[key];
     }
