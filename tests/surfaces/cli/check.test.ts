@@ -15,11 +15,10 @@ const JOBS = [
   ["orders", "large", "large"],
   ["orders", "bad", "bad"],
   ["others", "o", "small"],
-  ["old", "s", "small"],
 ] as const;
 
 const worker = (...queues: string[]) => `${IMPORT_EDDY}
-import { order } from ${JSON.stringify(DEPLOYED)};
+import { order } from ${JSON.stringify(join(import.meta.dir, "check_queues.ts"))};
 const step = () => process.exit(9);
 export const jobs = createJobs({ queues: [${queues.join()}] });`;
 
@@ -27,7 +26,6 @@ const FILES = {
   "renamed.ts": worker(
     'queue("orders").workflow((run) => run.step("pay", step))',
     'queue("others").handle(step)',
-    'queue("old").workflow(order)',
   ),
   "throws.ts": worker(
     `queue("orders").workflow(async (run) => {
@@ -68,7 +66,7 @@ function checksOf(target: () => string): void {
     expect(await check(target(), DEPLOYED)).toEqual(fits);
   });
 
-  test("names runs with a renamed step or a plain handler, and jobs of job.step", async () => {
+  test("names runs with a renamed step or a plain handler", async () => {
     const found = (queue: string, reason: RegExp, ...ids: string[]) => ({
       queue,
       effect: "blocked",
@@ -77,11 +75,7 @@ function checksOf(target: () => string): void {
     });
     expect(await check(target(), "renamed.ts")).toMatchObject({
       code: 1,
-      problems: [
-        found("orders", /"pay".*"charge"/, "a b", "large"),
-        found("others", /plain handler/, "o"),
-        found("old", /job\.step/, "s"),
-      ],
+      problems: [found("orders", /"pay".*"charge"/, "a b", "large"), found("others", /plain handler/, "o")],
       notes: [found("orders", /"pay".*"charge"/, "bad")],
     });
   });

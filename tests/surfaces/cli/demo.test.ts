@@ -6,7 +6,8 @@ import { eddy, RunningCommand, scratch, startEddy } from "./process.ts";
 const ROOT = resolve(import.meta.dir, "../../..");
 const RUNTIMES = {
   bun: [process.execPath, join(ROOT, "runtimes/bun/main.ts")],
-  node: [join(ROOT, "node_modules/.bin/node"), join(ROOT, "runtimes/node/main.ts")],
+  // From source, jiti would compile all of Eddy for the demo's worker.
+  node: [join(ROOT, "node_modules/.bin/node"), join(ROOT, "dist/runtimes/main.js")],
   deno: [join(ROOT, "node_modules/.bin/deno"), "run", "-A", join(ROOT, "runtimes/deno/main.ts")],
 };
 

@@ -1,16 +1,11 @@
 import { expect, test } from "bun:test";
-import { resolve } from "node:path";
-import { eddy, RunningCommand, scratch } from "./process.ts";
-
-const ROOT = resolve(import.meta.dir, "../../..");
+import { eddy, IMPORT_EDDY, RunningCommand, scratch } from "./process.ts";
 
 const program = (version: string) => `
-  import { defineWorker, queue, startWorker } from "${ROOT}/src/mod.ts";
-  import { bunPlatform, openBroker } from "${ROOT}/runtimes/bun/mod.ts";
-  const broker = await openBroker({ kind: "sqlite", file: "eddy.sqlite" }, bunPlatform());
+  ${IMPORT_EDDY}
   for (const name of ["q", "other"]) {
     const queues = [queue(name).handle(() => console.log("ran ${version}"))];
-    const worker = await startWorker(defineWorker({ queues }), { broker, platform: bunPlatform() });
+    const worker = await createJobs({ queues, log: () => {} }).start();
     worker.done.then(() => console.log("stopped ${version}"));
   }
   console.log("started ${version}");`;

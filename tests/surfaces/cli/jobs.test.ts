@@ -12,7 +12,6 @@ const WORKER = `
   const images = queue("images").handle(async (job) => {
     job.progress({ percent: 50 });
     job.note("half-way");
-    await job.step("measure", () => 7);
     if (job.body === "bad") throw new TypeError("no luck");
     return { size: 7 };
   }, { keepDone: {}, maxAttempts: 1 });
@@ -46,7 +45,6 @@ describe("job", () => {
       String.raw`expires   in 1h, \d{4}-\S+Z`,
       `done      ${at}`,
       'progress  {"percent":50}',
-      "steps     measure: 7",
       String.raw`notes     \d+(ms|s|m) ago: half-way`,
       'result    {"size":7}',
     ];
@@ -54,7 +52,7 @@ describe("job", () => {
     const dead = (await run("job", "images", "bad", "--bodies")).out;
     expect(dead).toMatch(/\nstate {5}failed\n/);
     expect(dead).toMatch(
-      /\nfailure {3}attempt 1, \d+(ms|s|m) ago\n {10}TypeError: no luck\n {10} +at .+worker\.ts:7:.+\n/,
+      /\nfailure {3}attempt 1, \d+(ms|s|m) ago\n {10}TypeError: no luck\n {10} +at .+worker\.ts:6:.+\n/,
     );
     expect(dead).not.toContain("src/worker");
     expect(dead).toMatch(/\nbody {6}"bad"\n$/);

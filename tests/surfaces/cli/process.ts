@@ -21,7 +21,7 @@ export const START = {
 export const RUNTIMES = ["bun", "node", "deno"] as const;
 
 /** The module that a worker's file imports in place of `eddy/app`. */
-export const EDDY_SOURCE = join(import.meta.dir, "eddy_source.mjs");
+const EDDY_SOURCE = join(import.meta.dir, "eddy_source.mjs");
 
 /** The first line of a worker's file. */
 export const IMPORT_EDDY = `import { createJobs, queue } from ${JSON.stringify(EDDY_SOURCE)};`;

@@ -5,14 +5,14 @@ import { connect } from "node:net";
 import { ROOT } from "../../hosts/inside/process.ts";
 import { sharedTest } from "../../support/shared_test.ts";
 import { until } from "../../support/until.ts";
-import { RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
+import { IMPORT_EDDY, RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
 
 const LARGE = 30_000_000;
 
 /** With a grace of an hour, a test fails if the server waits for anything without need. */
 const WORKER = `
 import { existsSync } from "node:fs";
-import { createJobs, queue } from "${ROOT}/runtimes/app/mod.ts";
+${IMPORT_EDDY}
 export { createJobs };
 export async function held(name) {
   console.log(name + " waits");

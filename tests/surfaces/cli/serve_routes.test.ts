@@ -7,7 +7,7 @@ import * as zlib from "node:zlib";
 import { ROOT } from "../../hosts/inside/process.ts";
 import { sh } from "../../package/installs/oldest.ts";
 import { sized } from "../../support/sized.ts";
-import { RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
+import { IMPORT_EDDY, RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
 
 setDefaultTimeout(120_000);
 
@@ -42,7 +42,7 @@ import { brotliCompressSync, deflateRawSync } from "node:zlib";
 import { Hono } from ${from("hono")};
 import { compress } from ${from("hono/compress")};
 import { cors } from ${from("hono/cors")};
-import { createJobs, queue } from "${ROOT}/runtimes/app/mod.ts";
+${IMPORT_EDDY}
 export const jobs = createJobs({ queues: [queue("mails").handle(() => {})], broker: "memory:" });
 const TEXT = ${JSON.stringify(TEXT)};
 const forward = (c, options) => fetch("${service.url}" + c.req.param("coding"), options);

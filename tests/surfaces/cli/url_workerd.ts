@@ -1,17 +1,8 @@
-import { createWorkersHandler, DurableObjectBroker, queueObject } from "../../../runtimes/cloudflare/mod.ts";
-import definition from "./url_worker.ts";
+import { createJobs } from "../../../runtimes/app/cloudflare.ts";
+import { options } from "./url_queues.ts";
 
-interface Env {
-  EDDY_QUEUE: ConstructorParameters<typeof DurableObjectBroker>[0]["namespace"];
-  EDDY_TOKEN: string;
-}
+const jobs = createJobs({ ...options, plan: "free" });
 
-export class EddyQueue extends queueObject<Env>({ definition, plan: "free" }) {}
+export class EddyQueue extends jobs.QueueObject {}
 
-export default createWorkersHandler<Env>({
-  definition,
-  broker: (env) => new DurableObjectBroker({ namespace: env.EDDY_QUEUE }),
-  token: (env) => env.EDDY_TOKEN,
-  plan: "free",
-  drain: false,
-});
+export default { fetch: jobs.dashboard() };
