@@ -43,20 +43,7 @@ const OPTIONS = options({ now: callable<() => number>(), wallNow: v.optional(cal
 /** A connection to queues in the memory of this process. */
 export class MemoryBroker implements Broker {
   readonly name = "memory";
-  readonly capabilities: ReadonlySet<Capability> = new Set([
-    ...ALL_BUT_WAITS,
-    "append",
-    "verdictAppend",
-    "commit",
-    "unseenSignals",
-    "urgentSignals",
-    "replacesDone",
-    "keyedIds",
-    "groups",
-    "history",
-    "sharing",
-    "signals",
-  ]);
+  readonly capabilities: ReadonlySet<Capability> = ALL_BUT_WAITS;
   /** Always 0: the engine needs no requests. */
   readonly requests = 0;
   #engine: Engine;

@@ -18,20 +18,7 @@ import { RedisQueue } from "./queue.ts";
 /** The part of the Redis brokers that is the same over HTTP and TCP. */
 export abstract class BaseRedisBroker implements Broker {
   readonly name = "redis";
-  readonly capabilities: ReadonlySet<Capability> = new Set([
-    ...ALL_BUT_WAITS,
-    "append",
-    "verdictAppend",
-    "commit",
-    "unseenSignals",
-    "urgentSignals",
-    "replacesDone",
-    "keyedIds",
-    "groups",
-    "history",
-    "sharing",
-    "signals",
-  ]);
+  readonly capabilities: ReadonlySet<Capability> = ALL_BUT_WAITS;
   readonly #connection: RedisConnection;
 
   constructor(connection: RedisConnection) {

@@ -6,7 +6,7 @@
  */
 import type { Broker } from "../../src/broker.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
-import { SQLITE_CAPABILITIES } from "./capabilities.ts";
+import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import type { SqliteConnection } from "./connection/connection.ts";
 import { Watchers } from "./delivery/watcher.ts";
 import { SqliteQueue } from "./queue.ts";
@@ -16,7 +16,7 @@ export function bareBroker(connection: SqliteConnection, wallNow: () => number):
   const watchers = new Watchers(connection, wallNow);
   const broker: Broker & { readonly isClosed: boolean } = {
     name: "sqlite",
-    capabilities: SQLITE_CAPABILITIES,
+    capabilities: ALL_BUT_WAITS,
     requests: 0,
     get isClosed() {
       return connection.isClosed;

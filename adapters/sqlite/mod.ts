@@ -106,9 +106,9 @@ import * as v from "valibot";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
 import { callable, type Diagnostics, having, isRecord, options } from "../kit/core.ts";
+import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import { checkOptions } from "../kit/options.ts";
 import { sqliteDiagnostics } from "./admin/diagnostics.ts";
-import { SQLITE_CAPABILITIES } from "./capabilities.ts";
 import { SqliteConnection } from "./connection/connection.ts";
 import type { SqlSource } from "./connection/driver.ts";
 import { FILE_SUPPORT } from "./connection/file_support.ts";
@@ -158,7 +158,7 @@ const OPTIONS = v.pipe(
 /** A broker on a SQLite database. */
 export class SqliteBroker implements Broker {
   readonly name = "sqlite";
-  readonly capabilities: ReadonlySet<Capability> = SQLITE_CAPABILITIES;
+  readonly capabilities: ReadonlySet<Capability> = ALL_BUT_WAITS;
   /** Always 0, because the engine runs in this process. */
   readonly requests = 0;
   readonly #connection: SqliteConnection;

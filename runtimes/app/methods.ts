@@ -21,6 +21,7 @@ import type { PauseKeyOptions } from "../../src/define/job.ts";
 import type { KeyLimitOptions } from "../../src/define/limits.ts";
 import type { JobResult, Returning } from "../../src/define/result_type.ts";
 import type { SignalName } from "../../src/define/wait_options.ts";
+import { queueWith } from "../../src/job/broker_kinds.ts";
 import { withBody } from "../../src/job/enqueue/new_jobs.ts";
 import {
   cancelGroup,
@@ -36,7 +37,6 @@ import { encodeSignal, type Signalled } from "../../src/job/waits/signal.ts";
 import { cancelJob } from "../../src/producer/cancel.ts";
 import { deleteJob } from "../../src/producer/delete.ts";
 import {
-  able,
   type ClearOptions,
   countJobs,
   type QueueCounts,
@@ -315,7 +315,7 @@ export class Methods {
   delete(queue: QueueName, id: string): Promise<boolean> {
     return this.#calls.change(
       queue,
-      async (producer, to) => deleteJob(await producer.singleJobs.open(to), id),
+      async (producer, to) => deleteJob(await producer.singleJobs.openFull(to, "delete"), id),
       () => false,
     );
   }
@@ -526,7 +526,7 @@ export class Methods {
   async resumeQueue(queue: QueueName): Promise<void> {
     this.#calls.assertNoCustomer("resumeQueue");
     await this.#calls.change(queue, async (producer, to) =>
-      able(await producer.whole(to), "resume").resume(),
+      queueWith(await producer.whole(to), "resume").resume(),
     );
   }
 }

@@ -9,8 +9,8 @@
  */
 import {
   type Broker,
-  type BrokerQueue,
   type Commit,
+  type FullQueue,
   MAX_RECORD_LENGTH,
   MAX_RECORDS,
   type QueueRecord,
@@ -176,18 +176,18 @@ interface DeleteOptions {
  * @param known is the number of pages that need not be read first.
  */
 export async function deletePages(
-  queue: Pick<BrokerQueue, "readRecords" | "writeRecords">,
+  queue: Pick<FullQueue, "readRecords" | "writeRecords">,
   run: string,
   known = 0,
   { send = (_, call) => call(), keepOwnerMs = 0 }: DeleteOptions = {},
 ): Promise<void> {
-  const remove = (records: readonly Omit<QueueRecord, "value">[]): Promise<boolean | undefined> => {
+  const remove = (records: readonly Omit<QueueRecord, "value">[]): Promise<boolean> => {
     const writes = records.map(({ name, version }) =>
       keepOwnerMs > 0 && name === ownerName(run)
         ? ownerWrite({ name, version }, { at: 0 }, keepOwnerMs)
         : { name, ifVersion: version, version, value: undefined },
     );
-    return send("writeRecords", async () => queue.writeRecords?.(writes, []));
+    return send("writeRecords", () => queue.writeRecords(writes, []));
   };
   const pages = pageDeletions(run, known);
   while (pages.length > 0) if (!(await remove(pages.splice(0, MAX_RECORDS)))) break;
@@ -197,9 +197,9 @@ export async function deletePages(
   ];
   for (const query of queries) {
     for (let hasMore = true; hasMore; ) {
-      const page = await send("readRecords", async () => queue.readRecords?.(query));
-      if (!page?.records.length) break;
-      hasMore = (await remove(page.records)) === false || page.hasMore;
+      const page = await send("readRecords", () => queue.readRecords(query));
+      if (page.records.length === 0) break;
+      hasMore = !(await remove(page.records)) || page.hasMore;
     }
   }
 }

@@ -12,7 +12,7 @@ import {
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
-import type { ControlTarget } from "../job/control_target.ts";
+import type { FullTarget } from "../job/control_target.ts";
 import { isUndoJob } from "../job/enqueue/undo_jobs.ts";
 import {
   ACTS_ON,
@@ -49,7 +49,7 @@ export function isSpared(
 
 /** @throws {InvalidOptionError} if the filter is empty, or a restart could not be repeated safely. */
 export async function actOnRuns(
-  targets: readonly ControlTarget[],
+  targets: readonly FullTarget[],
   action: BulkAction,
   filter: RunFilter,
   page: PageRequest,
@@ -124,7 +124,7 @@ async function act(
     if (was === undefined) throw new UnknownJobError(target.queue.name, id);
     if (was === "done" || was === "dead") throw refusal("it has ended");
   } else if (action === "delete") {
-    const job = await target.queue.find?.(storedId(id), ["dead"]);
+    const job = await target.queue.find(storedId(id), ["dead"]);
     if (job === undefined) throw refusal("it has changed meanwhile");
     assertMeant(job);
     await deleteDeadLetters(target, [job], directly, () => 1);

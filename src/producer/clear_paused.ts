@@ -6,9 +6,9 @@
  *
  * @module
  */
-import { type BrokerQueue, type ClearedState, offers, type PeekedJob } from "../broker.ts";
+import type { ClearedState, FullQueue, PeekedJob } from "../broker.ts";
 import { NotSupportedError } from "../errors.ts";
-import type { ControlTarget } from "../job/control_target.ts";
+import type { FullTarget } from "../job/control_target.ts";
 import { blockersOf, isBlocker } from "../job/paused_keys/blockers.ts";
 import { PAUSES, type PauseStore, readPauses } from "../job/paused_keys/store.ts";
 import { UNFINISHED } from "../port/states.ts";
@@ -20,8 +20,6 @@ const MAX_LISTED = 10_000;
 /** The most ids whose calls are in flight together. */
 const MAX_AT_ONCE = 50;
 
-type Queue = Required<BrokerQueue>;
-
 interface Deleted {
   readonly deleted: number;
   /** How many stay, because a cancel would take another job with their id. */
@@ -29,12 +27,8 @@ interface Deleted {
 }
 
 /** True if the broker's clear could treat a blocker wrongly. A worker may make one while a key is paused. */
-export async function mayMeetBlockers(
-  target: ControlTarget,
-  states: readonly ClearedState[],
-): Promise<boolean> {
-  if (states.includes("ready") === states.includes("delayed") || !offers(target.queue, "records"))
-    return false;
+export async function mayMeetBlockers(target: FullTarget, states: readonly ClearedState[]): Promise<boolean> {
+  if (states.includes("ready") === states.includes("delayed")) return false;
   const store = storeOf(target);
   // Most queues have no record of a pause or a blocker, which one call shows.
   const query = { kind: "range", after: PAUSES.slice(0, -1), before: `${PAUSES}~` } as const;
@@ -44,10 +38,10 @@ export async function mayMeetBlockers(
 
 /** Takes the place of the broker's clear if `mayMeetBlockers`. Returns the number of deleted jobs. */
 export async function clearAroundBlockers(
-  target: ControlTarget,
+  target: FullTarget,
   states: readonly ClearedState[],
 ): Promise<number> {
-  const queue = target.queue as Queue;
+  const { queue } = target;
   // Ready jobs go first. Otherwise the next job of a key would become its blocker.
   const others = states.filter((state) => state !== "delayed");
   const cleared = others.length > 0 ? await queue.clear(others) : 0;
@@ -60,7 +54,7 @@ export async function clearAroundBlockers(
   );
 }
 
-async function deleteBlockers(queue: Queue, store: PauseStore): Promise<Deleted> {
+async function deleteBlockers(queue: FullQueue, store: PauseStore): Promise<Deleted> {
   const found: PeekedJob[] = [];
   for (const [id, blockers] of Map.groupBy(await blockersOf(store), ({ id }) => id)) {
     const job = await queue.find(id, ["delayed"]);
@@ -69,7 +63,7 @@ async function deleteBlockers(queue: Queue, store: PauseStore): Promise<Deleted>
   return deleteDelayed(queue, found);
 }
 
-async function deleteAllButBlockers(queue: Queue, store: PauseStore): Promise<Deleted> {
+async function deleteAllButBlockers(queue: FullQueue, store: PauseStore): Promise<Deleted> {
   for (let [deleted, limit] = [0, MAX_LISTED]; ; ) {
     const listed = await queue.peek("delayed", limit, { withBodies: false, withoutPaced: true });
     // A job becomes a blocker together with its report, so this knows all that were listed.
@@ -85,7 +79,7 @@ async function deleteAllButBlockers(queue: Queue, store: PauseStore): Promise<De
 }
 
 /** A broker cancels a job by its id alone. So this first checks that it gets a listed one. */
-async function deleteDelayed(queue: Queue, jobs: readonly PeekedJob[]): Promise<Deleted> {
+async function deleteDelayed(queue: FullQueue, jobs: readonly PeekedJob[]): Promise<Deleted> {
   let [deleted, hidden] = [0, 0];
   const deleteAll = async ([id, left]: [string, PeekedJob[]]): Promise<void> => {
     while (left.length > 0) {
@@ -114,6 +108,6 @@ function isSame(job: PeekedJob, other: PeekedJob | undefined): boolean {
   return job.dueAt === other?.dueAt && job.enqueuedAt === other?.enqueuedAt && job.key === other.key;
 }
 
-function storeOf({ queue, platform }: ControlTarget): PauseStore {
-  return { queue: queue as Queue, platform, send: (_, call) => call() };
+function storeOf({ queue, platform }: FullTarget): PauseStore {
+  return { queue, platform, send: (_, call) => call() };
 }

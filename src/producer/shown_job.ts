@@ -7,7 +7,7 @@
 import type { PeekedJob, RawBody } from "../broker.ts";
 import { toText } from "../define/body.ts";
 import { shownValue } from "../define/shown_value.ts";
-import type { ControlTarget } from "../job/control_target.ts";
+import type { FullTarget } from "../job/control_target.ts";
 import { shownHeaders } from "../job/groups/headers.ts";
 import { readSaved, sendersHeaders, triedOf } from "../job/saved.ts";
 import { statusOf } from "../job/status.ts";
@@ -28,7 +28,7 @@ const MAX_VALUES_LENGTH = 100_000;
  * @param readsPages false to leave out the calls of a run whose journal has outgrown its job.
  */
 export async function shownJob(
-  { queue, isWorkflow }: ControlTarget,
+  { queue, isWorkflow }: FullTarget,
   found: PeekedJob,
   readsPages: boolean,
 ): Promise<JobDetails> {

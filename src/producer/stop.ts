@@ -8,8 +8,7 @@
  *
  * @module
  */
-import { isFullQueue } from "../broker.ts";
-import type { ControlTarget } from "../job/control_target.ts";
+import type { FullTarget } from "../job/control_target.ts";
 import type { BulkPage, RunFilter } from "../job/list/types.ts";
 import { changePauses } from "../job/paused_keys/changes.ts";
 import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
@@ -58,7 +57,7 @@ type SearchPage = (
 
 /** @param targets are the queues that `search` looks at, in the same order for each page. */
 export async function stopPage(
-  targets: readonly ControlTarget[],
+  targets: readonly FullTarget[],
   filter: RunFilter,
   cursor: string | undefined,
   search: SearchPage,
@@ -87,20 +86,19 @@ export async function stopPage(
   return page;
 }
 
-function newStop(platform: ControlTarget["platform"]): Stop {
+function newStop(platform: FullTarget["platform"]): Stop {
   const heldUntil = Math.floor(platform.wallNow()) + HOLD_MS;
   return { place: "", phase: "hold", id: hashOf(platform.randomId()), heldUntil, searched: 0, needed: 2 };
 }
 
 /** Returns the stop whose cursor this queue has stored. Otherwise holds the queue for a new one. */
 async function beginOrContinue(
-  { queue, platform }: ControlTarget,
+  { queue, platform }: FullTarget,
   filter: RunFilter,
   query: string,
 ): Promise<Stop> {
   const [first, of] = [newStop(platform), heldBy(filter)];
   let stop = first;
-  if (!isFullQueue(queue)) return stop;
   await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
     const earlier = pauses.holds.filter((hold) => hold.of === of && hold.until > platform.wallNow());
     const stored = readCursor(
@@ -117,8 +115,8 @@ function heldBy({ key, tag = "" }: RunFilter): Hold["of"] {
 }
 
 async function nextPage(
-  targets: readonly ControlTarget[],
-  platform: ControlTarget["platform"],
+  targets: readonly FullTarget[],
+  platform: FullTarget["platform"],
   filter: RunFilter,
   stop: Stop,
   search: SearchPage,
@@ -141,7 +139,7 @@ async function nextPage(
   return { ...result, cursor: cursorOf(await afterSearch(platform, { ...stop, needed })) };
 }
 
-async function afterSearch(platform: ControlTarget["platform"], stop: Stop): Promise<Stop> {
+async function afterSearch(platform: FullTarget["platform"], stop: Stop): Promise<Stop> {
   const next = { ...stop, place: "", searched: stop.searched + 1 };
   // If a check outlasts its hold, so will the next one.
   const isTooSlow = stop.searched > 0 && platform.wallNow() >= stop.heldUntil;
@@ -156,20 +154,20 @@ async function afterSearch(platform: ControlTarget["platform"], stop: Stop): Pro
 
 /** Sets or releases the holds of the next queues. */
 async function changeHolds(
-  targets: readonly ControlTarget[],
-  platform: ControlTarget["platform"],
+  targets: readonly FullTarget[],
+  platform: FullTarget["platform"],
   { key, tag, since, until }: RunFilter,
   stop: Stop,
 ): Promise<BulkPage> {
   const { phase, id, heldUntil, searched, needed } = stop;
   const of = heldBy({ key, tag });
-  const isComplete = searched >= needed && targets.every(({ queue }) => isFullQueue(queue));
+  const isComplete = searched >= needed;
   // If nothing is left to hold, the holds of interrupted calls go too.
   const hasEndedAll = isComplete && (since ?? until ?? (key && tag)) === undefined;
   const hold = { of, by: hasEndedAll ? undefined : id, until: phase === "hold" ? heldUntil : 0 };
   const from = Number(stop.place);
   const to = from + Math.ceil(platform.limits.requests / REQUESTS_PER_HOLD);
-  const change = (some: readonly ControlTarget[]) => Promise.all(some.map((target) => setHold(target, hold)));
+  const change = (some: readonly FullTarget[]) => Promise.all(some.map((target) => setHold(target, hold)));
   // The hold with the cursor has to outlast the others.
   const lastAt = phase === "release" ? Math.min(to, targets.length - 1) : to;
   await change(targets.slice(from, lastAt));

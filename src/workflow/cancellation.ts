@@ -4,10 +4,10 @@
  *
  * @module
  */
-import type { BrokerQueue, JobRef, PeekedJob } from "../broker.ts";
+import type { FullQueue, JobRef, PeekedJob } from "../broker.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
-import type { ControlTarget } from "../job/control_target.ts";
+import type { FullTarget } from "../job/control_target.ts";
 import { CHILDREN_HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
 import { readSaved, type Saved } from "../job/saved.ts";
 import { entriesOf } from "./journal/details.ts";
@@ -33,7 +33,7 @@ interface CancelProgress {
   readonly generation: string;
 }
 
-export async function progressOf(queue: BrokerQueue, job: PeekedJob): Promise<CancelProgress> {
+export async function progressOf(queue: FullQueue, job: PeekedJob): Promise<CancelProgress> {
   const saved = readSaved(job.saved);
   const messages = withEarly(saved, job.signals ?? []).filter(isMessage);
   const kind = job.state === "delayed" && !saved.listed && saved.awaits?.[0]?.kind;
@@ -52,7 +52,7 @@ export async function progressOf(queue: BrokerQueue, job: PeekedJob): Promise<Ca
 }
 
 /** Returns an empty journal if the stored one is damaged. */
-async function journalOf(queue: BrokerQueue, saved: Saved): Promise<Journal> {
+async function journalOf(queue: FullQueue, saved: Saved): Promise<Journal> {
   if (saved.run === undefined) return new Journal([beginning(0, "", saved.inherits)]);
   try {
     return new Journal(await entriesOf(queue, saved));
@@ -71,14 +71,14 @@ export class Cancellation {
   /** True once it has met work that was new or on the move. More of that may have passed the search. */
   isUnsure = false;
   #spentRequests = 0;
-  readonly #opened = new Map<string, Promise<BrokerQueue | undefined>>();
+  readonly #opened = new Map<string, Promise<FullQueue | undefined>>();
 
   constructor(isRepeat = false) {
     this.isRepeat = isRepeat;
   }
 
   /** Call when a run has its cancel. */
-  async passOn(target: ControlTarget, { job, mayGoOn, children, generation }: CancelProgress): Promise<void> {
+  async passOn(target: FullTarget, { job, mayGoOn, children, generation }: CancelProgress): Promise<void> {
     const { queue: own, platform } = target;
     this.mayGoOn ||= mayGoOn;
     for (const [name, some] of Map.groupBy(children, ({ queue }) => queue)) {
@@ -100,14 +100,14 @@ export class Cancellation {
     }
   }
 
-  async #cancelChild(target: ControlTarget, id: string): Promise<void> {
+  async #cancelChild(target: FullTarget, id: string): Promise<void> {
     const { queue, platform } = target;
-    const job = await queue.find?.(id);
+    const job = await queue.find(id);
     if (job === undefined || job.state === "done" || job.state === "dead") return;
     const progress = await progressOf(queue, job);
     if (!progress.isCancelled) {
       const signal = controlValue({ action: "cancel" });
-      const result = await queue.signal?.(id, `~${platform.randomId()}`, signal, undefined, true);
+      const result = await queue.signal(id, `~${platform.randomId()}`, signal, undefined, true);
       if (result === "full") this.mayGoOn = true;
       else if (result !== "delivered" && result !== "repeated") return;
     }
@@ -115,9 +115,9 @@ export class Cancellation {
   }
 
   /** Resolves to undefined if the queue is gone, or the caller has no right to it. */
-  #open({ broker }: ControlTarget, name: string): Promise<BrokerQueue | undefined> {
-    const open = async (): Promise<BrokerQueue | undefined> => {
-      const queue = broker.queue(name, { ...defaultSettings(defineQueue(name)), create: false });
+  #open({ broker }: FullTarget, name: string): Promise<FullQueue | undefined> {
+    const open = async (): Promise<FullQueue | undefined> => {
+      const queue = broker.queue(name, { ...defaultSettings(defineQueue(name)), create: false }) as FullQueue;
       try {
         await queue.open();
         return queue;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BrokerQueue, Capability, PeekedJob, RawBody } from "../broker.ts";
+import type { Capability, FullQueue, PeekedJob, RawBody } from "../broker.ts";
 import type { CreateContext } from "../define/context.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import type { QueueHandler } from "../define/queue.ts";
@@ -35,7 +35,7 @@ export interface SavedJournal extends Omit<RunFields, "body"> {
 const ANY_OPTION: ReadonlySet<Capability> = new Set(["full", "delay", "dottedNames"]);
 
 /** Returns undefined for a job that has no journal. */
-export async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<SavedJournal | undefined> {
+export async function journalOf(queue: FullQueue, job: PeekedJob): Promise<SavedJournal | undefined> {
   const saved = readSaved(job.saved);
   if (saved.run === undefined) return undefined;
   return {

@@ -7,16 +7,14 @@
  * @module
  */
 import {
-  type BrokerQueue,
   type ClearedState,
+  type FullQueue,
   MAX_RECORDS,
-  offers,
   type QueueRecord,
   type RecordPage,
-  type RecordQueue,
   type RecordWrite,
 } from "../broker.ts";
-import type { ControlTarget } from "../job/control_target.ts";
+import type { FullTarget } from "../job/control_target.ts";
 import { TRIM_RECORD } from "../job/dead_letters.ts";
 import {
   deletePages,
@@ -46,7 +44,7 @@ const MAX_PAGES_IN_BATCH = MAX_RECORDS / MAX_OWNERS - 1;
 const SPREAD_MS = 1_000;
 
 interface SweepDeps {
-  readonly queue: RecordQueue;
+  readonly queue: FullQueue;
   readonly send: Send;
   /** Unix milliseconds. */
   readonly now: number;
@@ -171,15 +169,15 @@ async function review(
 }
 
 /** Call after the jobs of these states were cleared. */
-export async function afterClear(target: ControlTarget, states: readonly ClearedState[]): Promise<void> {
+export async function afterClear(target: FullTarget, states: readonly ClearedState[]): Promise<void> {
   await sweepGone(target.queue);
   await unlistCleared(target, states);
 }
 
 /** Has the queue's workers look for the jobs of all pages now. */
-export async function sweepGone(queue: BrokerQueue): Promise<void> {
+export async function sweepGone(queue: FullQueue): Promise<void> {
   // Without an index, each lookup would search the queue. Workers sweep the records when they are due.
-  if (!offers(queue, "records") || !offers(queue, "jobIndex")) return;
+  if (queue.lacksJobIndex) return;
   for (let after: string | undefined = OWNERS.after; after !== undefined; ) {
     const page = await queue.readRecords({ kind: "range", ...OWNERS, after });
     const writes = page.records.flatMap((record) => {

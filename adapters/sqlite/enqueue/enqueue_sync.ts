@@ -16,7 +16,7 @@ import {
   shownId,
   sizesWithin,
 } from "../../kit/core.ts";
-import { SQLITE_CAPABILITIES } from "../capabilities.ts";
+import { ALL_BUT_WAITS } from "../../kit/offers.ts";
 import { CallersDriver, type OpenDatabase } from "../connection/callers_driver.ts";
 import { type SqlDriver, SqlRefusal } from "../connection/driver.ts";
 import {
@@ -38,7 +38,7 @@ export interface ObjectStorageWithAlarm extends ObjectStorage {
 }
 
 const TARGET = {
-  broker: { name: "sqlite", capabilities: SQLITE_CAPABILITIES },
+  broker: { name: "sqlite", capabilities: ALL_BUT_WAITS },
   platform: { randomId: () => crypto.randomUUID(), wallNow: () => Date.now() },
 };
 

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { type Delivery, isFullQueue, PARENT_HEADER } from "../../broker.ts";
+import { type Delivery, PARENT_HEADER } from "../../broker.ts";
 import { CHILD_HEADER, TAGS_HEADER } from "../../define/checked.ts";
-import type { ControlTarget } from "../control_target.ts";
+import type { FullTarget } from "../control_target.ts";
 import { changePauses } from "./changes.ts";
 import type { Hold } from "./store.ts";
 
@@ -17,10 +17,9 @@ export const CHILDREN_HOLD_MS = 86_400_000;
 
 /**
  * Adds a hold, or replaces its end. An end in the past releases it. Without `by`, it replaces the holds of
- * all callers. Does nothing without records.
+ * all callers.
  */
-export async function setHold({ queue, platform }: ControlTarget, hold: Hold): Promise<void> {
-  if (!isFullQueue(queue)) return;
+export async function setHold({ queue, platform }: FullTarget, hold: Hold): Promise<void> {
   await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
     const isReplaced = ({ of, by }: Hold): boolean => of === hold.of && by === (hold.by ?? by);
     const { holds } = pauses;

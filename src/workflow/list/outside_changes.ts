@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type BrokerQueue, type Delivery, MAX_RECORDS, type RecordWrite } from "../../broker.ts";
+import { type Delivery, type FullQueue, MAX_RECORDS, type RecordWrite } from "../../broker.ts";
 import { LISTED_HEADER } from "../../define/checked.ts";
 import { BrokerError } from "../../errors.ts";
 import {
@@ -35,7 +35,7 @@ export function placeOf(queue: string, job: StoredJob): string | undefined {
 }
 
 /** Lists ended runs as ready, after they were redriven or restarted. */
-export function listAsReady(queue: BrokerQueue, jobs: readonly StoredJob[], now: number): Promise<void> {
+export function listAsReady(queue: FullQueue, jobs: readonly StoredJob[], now: number): Promise<void> {
   const entries = jobs.flatMap((job) => {
     const { listing } = readSaved(job.saved);
     return listing ? entryOf(job, listing) : [];
@@ -48,7 +48,7 @@ export function listAsReady(queue: BrokerQueue, jobs: readonly StoredJob[], now:
  * run under its new state.
  */
 export async function listRequested(
-  queue: BrokerQueue,
+  queue: FullQueue,
   job: StoredJob,
   state: Status,
   now: number,
@@ -61,7 +61,7 @@ export async function listRequested(
 }
 
 /** Gives up if the broker fails, because a worker lists these runs anyway. */
-async function listAs(queue: BrokerQueue, all: RunEntry[], state: Status, now: number): Promise<void> {
+async function listAs(queue: FullQueue, all: RunEntry[], state: Status, now: number): Promise<void> {
   const writesFor = (entry: RunEntry): RecordWrite[] => {
     const cleared = {
       step: undefined,
@@ -84,7 +84,7 @@ async function listAs(queue: BrokerQueue, all: RunEntry[], state: Status, now: n
   try {
     while (all.length > 0) {
       let entries = all.splice(0, 4 * RUNS_PER_WRITE);
-      while (entries.length > 0 && !(await queue.writeRecords?.(entries.flatMap(writesFor), []))) {
+      while (entries.length > 0 && !(await queue.writeRecords(entries.flatMap(writesFor), []))) {
         const stored = await entriesAt(
           queue,
           entries.map(({ place }) => place),
@@ -104,16 +104,16 @@ async function listAs(queue: BrokerQueue, all: RunEntry[], state: Status, now: n
  * deletes nothing, if one has changed.
  */
 export async function unlist(
-  queue: BrokerQueue,
+  queue: FullQueue,
   entries: readonly RunEntry[],
   others: readonly string[] = [],
   send = directly,
 ): Promise<boolean> {
   const names = [...new Set([...others, ...entries.flatMap((entry) => recordNamesOf(entry, STATUSES))])];
-  const page = await send("readRecords", async () => queue.readRecords?.({ kind: "named", names }));
+  const page = await send("readRecords", () => queue.readRecords({ kind: "named", names }));
   const versions = new Map(entries.map(({ place, version }) => [ALL_RUNS_PREFIX + place, String(version)]));
   // Entries come last, so that they still lead to their pointers if an engine stops halfway.
-  const writes = (page?.records ?? [])
+  const writes = page.records
     .toSorted((a, b) => Number(versions.has(a.name)) - Number(versions.has(b.name)))
     .map(({ name, version }) => ({
       name,
@@ -121,7 +121,5 @@ export async function unlist(
       version,
       value: undefined,
     }));
-  return (
-    writes.length === 0 || send("writeRecords", async () => (await queue.writeRecords?.(writes, [])) === true)
-  );
+  return writes.length === 0 || send("writeRecords", () => queue.writeRecords(writes, []));
 }

@@ -190,7 +190,8 @@ export const CASES: Readonly<Record<string, StoredCase>> = {
       await queue.enqueue("held", { id: "held" });
       await claimOne(await queue.open({ leaseMs: DAY_MS }));
       await fillStates(queue);
-      return queue.version.broker.capabilities.has("lastingIds");
+      const { capabilities } = queue.version.broker;
+      return capabilities.has("full") || capabilities.has("lastingIds");
     },
     async check(queue, hadLastingIds) {
       const port = await queue.open();

@@ -30,7 +30,10 @@ export async function storeAll(
   const { broker } = release;
   const methods = broker.queue("unused", SETTINGS);
   const has = (need: string) =>
-    broker.capabilities.has(need as Capability) || typeof Reflect.get(methods, need) === "function";
+    broker.capabilities.has(need as Capability) ||
+    // A full broker has everything else that the cases need.
+    (broker.capabilities.has("full") && need !== "fenced" && need !== "moveOut") ||
+    typeof Reflect.get(methods, need) === "function";
   // Runs and `eddy/ai` came in the same release.
   const older = release.ai ? FIRST_RUN_CASES : withWorkflows ? STEP_CASES : CASES;
   const newest = broker.noteDrain ? ALL_CASES : UP_TO_0_6;

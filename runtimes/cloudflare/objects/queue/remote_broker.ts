@@ -6,8 +6,8 @@
  */
 
 import { checkedQueue } from "../../../../adapters/kit/checked_queue.ts";
+import { ALL_BUT_WAITS } from "../../../../adapters/kit/offers.ts";
 import { type QueueMethods, wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
-import { SQLITE_CAPABILITIES } from "../../../../adapters/sqlite/capabilities.ts";
 import { OBJECT_BROKER } from "../../../../adapters/sqlite/connection/durable_object_driver.ts";
 import type {
   Broker,
@@ -27,7 +27,7 @@ import { remoteWatchJob, WATCH_MS, type WatchSocket } from "./watch.ts";
 const MAX_REPLY_BYTES = 8_000_000;
 
 /** An object cannot notify a worker of new jobs. */
-const CAPABILITIES: ReadonlySet<Capability> = SQLITE_CAPABILITIES.difference(new Set(["wake"]));
+const CAPABILITIES: ReadonlySet<Capability> = ALL_BUT_WAITS.difference(new Set(["wake"]));
 
 export interface DurableObjectBrokerOptions {
   /** The binding of the class that `queueObject` returned. */

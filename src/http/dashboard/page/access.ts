@@ -1,24 +1,24 @@
 /**
- * Whether the token may change anything, and what the broker lacks. Pages leave out what would be refused.
+ * Whether the token may change anything, and the kind of the broker. Pages leave out what would be refused.
  *
  * @module
  */
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
-import type { Capability } from "../../../broker.ts";
 
 /** `GET /v1/access`. */
 export interface Access {
   readonly access: "full" | "read";
-  /** A broker that lacks `sizes` cannot pause a queue or find a single job either. */
-  readonly lacks?: readonly Capability[];
+  /** Set if the broker is basic. */
+  readonly lacks?: readonly string[];
 }
 
 /** Undefined until the API has said it. */
 export const AccessContext = createContext<Access | undefined>(undefined);
 
-export function useLacks(): readonly Capability[] {
-  return useContext(AccessContext)?.lacks ?? [];
+/** False if it is certain that the broker is basic, and so has no limits and finds no single job. */
+export function useIsFullBroker(): boolean {
+  return useContext(AccessContext)?.lacks === undefined;
 }
 
 /** True if actions are shown. */
