@@ -4,7 +4,7 @@
  * @module
  */
 import { INHERITED_HEADER } from "../../../src/define/checked.ts";
-import { type Around, type CreatingJob, LASTING_AROUNDS } from "../../../src/define/options.ts";
+import type { Around, CreatingJob, OwnAround } from "../../../src/define/options.ts";
 import { describeThrown } from "../../../src/errors.ts";
 import type { JobHeaders } from "../../../src/job/enqueue/headers.ts";
 import type { AsyncContext } from "../../../src/platform.ts";
@@ -74,7 +74,7 @@ export class AppHeaders {
   }
 
   /** The jobs of a batch may belong to several tenants, so those pass on nothing this way. */
-  around(inner: Around | undefined): Around {
+  around(inner: Around | undefined): OwnAround {
     const around: Around = (run, jobs) => {
       const job = jobs[0] as ActiveJob;
       const runBatch: typeof run = () => {
@@ -87,8 +87,7 @@ export class AppHeaders {
         ? next()
         : this.#ofJob.run(job.inheritedHeaders, next);
     };
-    if (inner === undefined) LASTING_AROUNDS.add(around);
-    return around;
+    return Object.assign(around, { isLasting: inner === undefined });
   }
 }
 
