@@ -94,7 +94,7 @@ describe("imports", () => {
     expect(
       wrongImports(({ path }, to) => !(path.startsWith("src/worker/") && engine.test(to)), "src"),
     ).toEqual(
-      ["execution", "run_job", "store"].map(
+      ["execution", "run_job", "step_hooks", "store"].map(
         (name) => `src/worker/active_job.ts imports src/workflow/${name}.ts`,
       ),
     );

@@ -43,8 +43,6 @@ const SEEN_IN_WORLDS: ReadonlySet<string> = new Set([
   "one-last-chance-is-kept",
   "a-drain-opens-in-time",
   "one-request-id-an-enqueue",
-  "a-step-returns-when-stored",
-  "no-step-after-a-block",
   "memory-fence",
   "memory-idempotent-claim",
   "memory-finished-leases",

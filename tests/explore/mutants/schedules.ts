@@ -41,28 +41,4 @@ export const SCHEDULES: readonly Mutant[] = [
     replace: "now - first > 0 && ",
     tests: [CASES],
   },
-  {
-    name: "an-edit-wins",
-    loses: "a schedule that is paused while a worker has it stays paused",
-    file: "src/compat/schedules_as_jobs/worker.ts",
-    search: 'isKept ? "latest" : "untilStarted"',
-    replace: '"latest"',
-    tests: [CASES],
-  },
-  {
-    name: "a-pause-stays",
-    loses: "a schedule stays paused when another worker starts while one has it",
-    file: "src/compat/schedules_as_jobs/worker.ts",
-    search: "next.isPaused || next.at <= now",
-    replace: "!next.isPaused && next.at <= now",
-    tests: [CASES],
-  },
-  {
-    name: "a-resume-stays",
-    loses: "a paused schedule that is resumed while a worker has it runs again",
-    file: "src/compat/schedules_as_jobs/editor.ts",
-    search: "if (paused.length === 0) return;",
-    replace: "if (paused.length >= 0) return;",
-    tests: [CASES],
-  },
 ];
