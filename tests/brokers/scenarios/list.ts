@@ -264,7 +264,7 @@ export const SCENARIOS: readonly Scenario[] = [
       const handler = sales.handle(async (job) => {
         record(job.body);
         if (job.body === "body") await job.enqueue(invoices, "");
-        if (job.body === "option") await job.enqueue(invoices, "x", { delay: -1 });
+        if (job.body === "option") await job.enqueue(invoices, "x", { delay: "soon" });
         if (job.body === "size") await job.enqueue(invoices, "x".repeat(300_000));
         if (job.body === "progress") job.progress("x".repeat(300_000));
       });
