@@ -10,7 +10,7 @@ import { every, schedules } from "../../../src/schedules/mod.ts";
 function appOf(queues, options = {}) {
   const broker = new MemoryBroker({ now: () => Date.now() });
   const jobs = createJobs({ queues, broker: () => broker, log() {}, ...options });
-  const drain = () => jobs.drain({ budget: { maxWaitMs: 0 } });
+  const drain = () => jobs.drain({ budget: { maxWait: 0 } });
   return { jobs, drain, [Symbol.asyncDispose]: () => jobs.close() };
 }
 

@@ -23,7 +23,7 @@ function appOf(options = {}) {
 const handling = (options) => createJobs({ queues: [mails.handle(() => {}, options)] });
 const messageOf = (call) => Promise.try(call).then(String, ({ message }) => message);
 
-test("an unknown option leads to current names, each of which is accepted", async () => {
+test("an unknown option leads to the names of durations, each of which is accepted", async () => {
   await using app = appOf();
   const { jobs, flow, ask } = app;
   const calls = [
@@ -43,10 +43,11 @@ test("an unknown option leads to current names, each of which is accepted", asyn
     async (given) => (await ask("drain", given)).error,
     async (given) => (await ask(`queues/${flow.name}/pause`, given)).error,
   ];
-  const deprecated = /^(delay|maxDelay|expires|timeout|lease|grace|dedupeWindow|maxWait|for|per|base|max)Ms$/;
+  const inMilliseconds =
+    /^(delay|maxDelay|expires|timeout|lease|grace|dedupeWindow|maxWait|for|per|base|max)Ms$/;
   for (const call of calls) {
     const names = (await messageOf(() => call({ zzzzz: 1 }))).split("Use one of ")[1].split(", ");
-    expect(names.filter((name) => deprecated.test(name))).toEqual([]);
+    expect(names.filter((name) => inMilliseconds.test(name))).toEqual([]);
     for (const name of names)
       expect(await messageOf(() => call({ [name]: Symbol() }))).not.toContain("Unknown option");
   }
@@ -59,13 +60,13 @@ test("an error shows a duration by its name, as it was given", async () => {
     [() => jobs.enqueue(mails, 1, { expires: "0s" }), 'Invalid expires "0s"'],
     [() => jobs.enqueue(mails, 1, { delay: "1h", maxDelay: "5s" }), 'Invalid maxDelay "5s"'],
     [() => jobs.enqueue(mails, 1, { delayMS: 5 }), 'Did you mean "delay"?'],
-    [() => jobs.enqueue(mails, 1, { delay: 1.5 }), "Invalid delayMs 1.5"],
     [() => handling({ lease: "5ms" }), 'Invalid lease "5ms"'],
     [() => handling({ backoff: { base: "1m", max: "5s" } }), 'Invalid backoff.max "5s"'],
     [() => handling({ limits: { rate: { jobs: 1 } } }), "Missing limits.rate.per "],
     [() => handling({ limits: { rate: { jobs: 1, per: "0s" } } }), 'Invalid limits.rate.per "0s"'],
     [() => jobs.drain({ budget: { maxTime: "0s" } }), 'Invalid budget.maxTime "0s"'],
-    [() => jobs.drain({ budget: { maxTime: "10s" } }), "For a duration, use budget.maxTime"],
+    [async () => (await ask("drain", { maxMs: "10s" })).error, "For a duration, use maxTime"],
+    [async () => (await ask("drain", { maxMs: 5, maxTime: "10s" })).error, "maxTime or maxMs, not both"],
     [async () => (await ask(`queues/${flow.name}/jobs/a/result?timeout=1h`)).error, "Invalid timeout:"],
     [
       async () => (await ask(`queues/${flow.name}/jobs`, {}, { "eddy-expires": "0s" })).error,

@@ -2,17 +2,17 @@
  * Tests tokens that cannot be sent in a header. They would lock everybody out, so they are refused at once
  * without being repeated.
  */
-import { describe, expect, test } from "bun:test";
-import { RedisBroker } from "../../../adapters/redis/mod.ts";
-import { createWorkersHandler } from "../../../runtimes/cloudflare/compat/workers_handler.ts";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { createApp } from "../../../src/http/mod.ts";
 import { startGateway } from "../../../tools/gateway/gateway.ts";
+import { Workerd } from "../../support/workerd.ts";
 import { eddy } from "../cli/process.ts";
-import { definitionOf, memoryBroker, openApp, platform } from "./fixture.ts";
+import { memoryBroker, openApp, platform } from "./fixture.ts";
 
 const EXAMPLE = new URL("../../../examples/worker.ts", import.meta.url).pathname;
 
+const ALL_CHARACTERS = Array.from({ length: 94 }, (_, i) => String.fromCharCode(0x21 + i)).join("");
 const UNUSABLE = [
   "two hush",
   " hush",
@@ -69,74 +69,69 @@ describe("a token with a space or a character outside printable ASCII", () => {
 });
 
 describe("a Worker", () => {
-  const ctx = { waitUntil: () => {} };
-  function handlerOf(token: string | undefined, lines: unknown[]) {
-    return createWorkersHandler<unknown>({
-      definition: definitionOf(),
-      broker: () => memoryBroker(),
-      token: () => token,
-      log: (...line) => lines.push(line),
-    });
-  }
+  const token = "hush-1f0c2a-55e0-9d";
+  const readToken = "hush-see-77d1-03bc";
+  let workerd: Workerd;
+  beforeAll(async () => {
+    workerd = await Workerd.start({ entry: `${import.meta.dir}/tokens_worker.ts` });
+  });
+  afterAll(() => workerd?.stop());
+  const ask = (path: string, settings: object) =>
+    workerd.json("/", { method: "POST", body: JSON.stringify({ path, ...settings }) });
 
   test("returns 503 with the reason if its token is invalid, but still reports its health", async () => {
     for (const token of UNUSABLE) {
-      const lines: unknown[] = [];
-      const handler = handlerOf(token, lines);
-      const response = await handler.fetch(new Request("https://queue.example/v1/queues"), {}, ctx);
-      const text = await response.text();
-      expect([response.status, JSON.parse(text).code]).toEqual([503, "not-configured"]);
-      expect(text).toContain("printable ASCII without spaces");
-      const health = await handler.fetch(new Request("https://queue.example/health"), {}, ctx);
-      expect(health.status).toBe(200);
-      expect(text + JSON.stringify(lines)).not.toMatch(/h.sh/);
-      expect(lines).toHaveLength(1);
+      const answer = await ask("/v1/queues", { token });
+      expect(answer).toMatchObject({ status: 503, json: { code: "not-configured" } });
+      expect(answer.json.error).toContain("printable ASCII without spaces");
+      expect(answer.lines).toHaveLength(1);
+      expect(JSON.stringify(answer)).not.toMatch(/h.sh/);
+      expect(await ask("/health", { token })).toMatchObject({ status: 200, lines: [] });
     }
   });
 
   test("says if its token is missing", async () => {
     for (const token of [undefined, ""]) {
-      const response = await handlerOf(token, []).fetch(
-        new Request("https://queue.example/v1/queues"),
-        {},
-        ctx,
-      );
-      expect(await response.json()).toMatchObject({ error: expect.stringContaining("is not set") });
+      const { status, json } = await ask("/v1/queues", { token });
+      expect(status).toBe(503);
+      expect(json.error).toContain("Set EDDY_TOKEN");
     }
   });
-});
 
-test("a Worker without the address of its Redis names the variable and the file to set it in", async () => {
-  const lines: unknown[] = [];
-  const handler = createWorkersHandler<{ url: string }>({
-    definition: definitionOf(),
-    broker: ({ url }) => new RedisBroker({ url, token: "hush" }),
-    token: () => "a-token-for-this-test",
-    log: (...line) => lines.push(line),
+  test("accepts a token of any printable ASCII characters without spaces", async () => {
+    expect((await ask("/v1/queues", { token: ALL_CHARACTERS, bearer: ALL_CHARACTERS })).status).toBe(200);
   });
-  const request = new Request("https://queue.example/v1/queues", {
-    headers: { Authorization: "Bearer a-token-for-this-test" },
+
+  test("has both roles, and reports its health if the read token is unusable", async () => {
+    const access = (settings: object) => ask("/v1/access", { token, ...settings });
+    expect((await access({ readToken, bearer: readToken })).json).toEqual({ access: "read" });
+    expect((await access({ bearer: token })).json).toEqual({ access: "full" });
+    expect(await access({ bearer: readToken })).toMatchObject({
+      status: 401,
+      json: { code: "unauthorized" },
+    });
+    const same = { token, readToken: token };
+    expect(await access({ ...same, bearer: token })).toMatchObject({
+      status: 503,
+      json: { code: "not-configured" },
+    });
+    expect(await ask("/health", same)).toMatchObject({ status: 200, json: { status: "ok" } });
   });
-  const response = await handler.fetch(request, { url: "" }, { waitUntil: () => {} });
-  expect(response.status).toBe(503);
-  const error = expect.stringMatching(/Invalid url "" .* set UPSTASH_REDIS_REST_URL.*\.dev\.vars/);
-  expect(await response.json()).toEqual({ error, code: "not-configured" });
-  expect(lines).toEqual([["error", error, {}]]);
+
+  test("without the address of its Redis names the variable and the file to set it in", async () => {
+    const error = expect.stringMatching(/Invalid url "" .* set UPSTASH_REDIS_REST_URL.*\.dev\.vars/);
+    expect(await ask("/v1/queues", { token, bearer: token, redisUrl: "" })).toEqual({
+      status: 503,
+      json: { error, code: "not-configured" },
+      lines: [["error", error, {}]],
+    });
+  });
 });
 
 test("a token of any printable ASCII characters without spaces is accepted", async () => {
-  const token = Array.from({ length: 94 }, (_, i) => String.fromCharCode(0x21 + i)).join("");
-  const headers = { Authorization: `Bearer ${token}` };
-  const app = openApp({ requireToken: true, token });
+  const headers = { Authorization: `Bearer ${ALL_CHARACTERS}` };
+  const app = openApp({ requireToken: true, token: ALL_CHARACTERS });
   expect((await app.request("http://queue.example/v1/queues", { headers })).status).toBe(200);
-  const ctx = { waitUntil: () => {} };
-  const handler = createWorkersHandler<unknown>({
-    definition: definitionOf(),
-    broker: () => memoryBroker(),
-    token: () => token,
-  });
-  const served = await handler.fetch(new Request("https://queue.example/v1/queues", { headers }), {}, ctx);
-  expect(served.status).toBe(200);
 });
 
 test("an app needs the options that its type requires; without requireToken it cannot be created", () => {
