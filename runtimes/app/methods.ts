@@ -285,12 +285,7 @@ export class Methods {
    * undoes its steps, and it keeps its record.
    */
   async cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
-    const { was } = await this.#calls.change(
-      queue,
-      (producer, to) => producer.singleJobs.control(to, "cancel", (target) => cancelJob(target, id)),
-      unchanged,
-    );
-    return was;
+    return (await this.#calls.control(queue, "cancel", (target) => cancelJob(target, id), unchanged)).was;
   }
 
   /**
@@ -300,12 +295,7 @@ export class Methods {
    * @throws {RunRefusedError} for a failed run that must not go on. See `jobs.resume`.
    */
   async runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
-    const { was } = await this.#calls.change(
-      queue,
-      (producer, to) => producer.singleJobs.control(to, "runNow", (target) => runJobNow(target, id)),
-      unchanged,
-    );
-    return was;
+    return (await this.#calls.control(queue, "runNow", (target) => runJobNow(target, id), unchanged)).was;
   }
 
   /**
@@ -327,9 +317,7 @@ export class Methods {
    * @throws {RunRefusedError} when it has ended, or is a plain job.
    */
   pause(queue: QueueName, id: string): Promise<RunStatus> {
-    return this.#calls.change(queue, (producer, to) =>
-      producer.singleJobs.control(to, "pause", (target) => pauseRun(target, id)),
-    );
+    return this.#calls.control(queue, "pause", (target) => pauseRun(target, id));
   }
 
   /**
@@ -339,9 +327,7 @@ export class Methods {
    * @throws {RunRefusedError} when the run has started something after that failure, such as an undo.
    */
   resume(queue: QueueName, id: string): Promise<RunStatus> {
-    return this.#calls.change(queue, (producer, to) =>
-      producer.singleJobs.control(to, "resume", (target) => resumeRun(target, id)),
-    );
+    return this.#calls.control(queue, "resume", (target) => resumeRun(target, id));
   }
 
   /**
@@ -352,9 +338,7 @@ export class Methods {
    */
   async restart(queue: QueueName, id: string, options: RestartOptions = {}): Promise<RunStatus> {
     const own = validate(RESTART, options, `to restart run ${id}`);
-    return await this.#calls.change(queue, (producer, to) =>
-      producer.singleJobs.control(to, "restart", (target) => restartRun(target, id, own)),
-    );
+    return await this.#calls.control(queue, "restart", (target) => restartRun(target, id, own));
   }
 
   /**
@@ -394,7 +378,7 @@ export class Methods {
    */
   async pauseKey(queue: QueueName, key: string, options?: PauseKeyOptions): Promise<void> {
     const own = copy(options);
-    await this.#calls.change(queue, async (producer, to) => pauseKey(await producer.whole(to), key, own));
+    await this.#calls.changeQueue(queue, (target) => pauseKey(target, key, own));
   }
 
   /** Ends the pause of a key, if it has one. */
@@ -425,7 +409,7 @@ export class Methods {
    */
   async limitKey(queue: QueueName, key: string, limit: KeyLimitOptions | undefined): Promise<void> {
     const own = copy(limit);
-    await this.#calls.change(queue, async (producer, to) => limitKey(await producer.whole(to), key, own));
+    await this.#calls.changeQueue(queue, (target) => limitKey(target, key, own));
   }
 
   /** Returns the keys that have a limit of their own, with their limits. */
@@ -478,9 +462,7 @@ export class Methods {
   async retryNow(queue: QueueName, options: RetryNowOptions = {}): Promise<BulkResult> {
     this.#calls.assertFiltered("retryNow", options, "key");
     const own = copy(options);
-    return await this.#calls.change(queue, async (producer, to) =>
-      endBackoffs(await producer.whole(to), own),
-    );
+    return await this.#calls.changeQueue(queue, (target) => endBackoffs(target, own));
   }
 
   /**
@@ -501,33 +483,27 @@ export class Methods {
   async redrive(queue: QueueName, options: RedriveOptions = {}): Promise<Redriven> {
     this.#calls.assertNoCustomer("redrive");
     const own = copy(options);
-    return await this.#calls.change(queue, async (producer, to) =>
-      redriveQueue(await producer.whole(to), own),
-    );
+    return await this.#calls.changeQueue(queue, (target) => redriveQueue(target, own));
   }
 
   /** Deletes the jobs in these states, and returns how many. Runs are not undone. */
   async clear(queue: QueueName, options: ClearOptions): Promise<number> {
     this.#calls.assertNoCustomer("clear");
     const own = copy(options);
-    return await this.#calls.change(queue, async (producer, to) =>
-      clearStates(await producer.whole(to), own),
-    );
+    return await this.#calls.changeQueue(queue, (target) => clearStates(target, own));
   }
 
   /** Lets no worker take the queue's jobs, for a time or until `resumeQueue`. Running jobs finish. */
   async pauseQueue(queue: QueueName, options: Pick<PauseKeyOptions, "for"> = {}): Promise<void> {
     this.#calls.assertNoCustomer("pauseQueue");
     const own = copy(options);
-    await this.#calls.change(queue, async (producer, to) => pauseFor(await producer.whole(to), own));
+    await this.#calls.changeQueue(queue, (target) => pauseFor(target, own));
   }
 
   /** Ends a pause of the queue. */
   async resumeQueue(queue: QueueName): Promise<void> {
     this.#calls.assertNoCustomer("resumeQueue");
-    await this.#calls.change(queue, async (producer, to) =>
-      queueWith(await producer.whole(to), "resume").resume(),
-    );
+    await this.#calls.changeQueue(queue, (target) => queueWith(target, "resume").resume());
   }
 }
 

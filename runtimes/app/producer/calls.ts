@@ -12,6 +12,7 @@ import {
   InvalidOptionError,
   QueueAbsentError,
 } from "../../../src/errors.ts";
+import type { ControlTarget, FullTarget } from "../../../src/job/control_target.ts";
 import { forCustomer } from "../../../src/job/customers.ts";
 import { APP_HEADERS } from "../../../src/job/enqueue/headers.ts";
 import type { BulkAction } from "../../../src/job/list/types.ts";
@@ -71,27 +72,34 @@ export class Calls {
     ifUnused?: () => NoInfer<Result>,
   ): Promise<Result> {
     const queue = this.queue(given);
-    try {
-      return await this.#app.produce((producer) => work(producer, queue));
-    } catch (error) {
-      if (ifUnused && this.#isUnused(queue, error)) return ifUnused();
-      throw error;
-    }
+    const reading = this.#app.produce((producer) => work(producer, queue));
+    return await this.#unlessUnused(queue, reading, ifUnused);
   }
 
   /** Like `read`, for work after which any queue may have a job to run. */
-  async change<Queue extends QueueName, Result>(
-    given: Queue,
-    work: QueueWork<Queue, Result>,
+  async change<Result>(
+    given: QueueName,
+    work: QueueWork<QueueName, Result>,
     ifUnused?: () => NoInfer<Result>,
   ): Promise<Result> {
     const queue = this.queue(given);
-    try {
-      return await this.write((producer) => work(producer, queue));
-    } catch (error) {
-      if (ifUnused && this.#isUnused(queue, error)) return ifUnused();
-      throw error;
-    }
+    const changing = this.write((producer) => work(producer, queue));
+    return await this.#unlessUnused(queue, changing, ifUnused);
+  }
+
+  /** Changes one job or run. `verb` names the call in errors. */
+  control<Result>(
+    queue: QueueName,
+    verb: string,
+    act: (target: FullTarget) => Promise<Result>,
+    ifUnused?: () => NoInfer<Result>,
+  ): Promise<Result> {
+    return this.change(queue, (producer, to) => producer.singleJobs.control(to, verb, act), ifUnused);
+  }
+
+  /** Changes a queue or its keys. The queue is created if necessary. */
+  changeQueue<Result>(queue: QueueName, act: (target: ControlTarget) => Promise<Result>): Promise<Result> {
+    return this.change(queue, async (producer, to) => act(await producer.whole(to)));
   }
 
   /**
@@ -151,8 +159,17 @@ export class Calls {
     return customer === undefined ? all : all.filter(({ key }) => key === customer);
   }
 
-  #isUnused(queue: QueueName, error: unknown): boolean {
-    return error instanceof QueueAbsentError && this.#app.owns(queue);
+  async #unlessUnused<Result>(
+    queue: QueueName,
+    call: Promise<Result>,
+    ifUnused?: () => Result,
+  ): Promise<Result> {
+    try {
+      return await call;
+    } catch (error) {
+      if (error instanceof QueueAbsentError && ifUnused && this.#app.owns(queue)) return ifUnused();
+      throw error;
+    }
   }
 }
 

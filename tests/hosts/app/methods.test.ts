@@ -81,6 +81,21 @@ test.each(["pausedKeys", "limitedKeys"])(
   },
 );
 
+/** A new method must be added here, or refuse a call that would reach other customers. */
+const FOR_ONE_CUSTOMER = [
+  ...["with", "enqueue", "enqueueMany", "enqueueRaw", "send", "signal", "limits"],
+  ...["find", "journal", "result", "cancel", "runNow", "delete", "pause", "resume", "restart"],
+  ...["group", "groups", "cancelGroup", "pauseKey", "resumeKey", "pausedKeys", "limitKey", "limitedKeys"],
+];
+
+test("jobs.for(key) refuses each other method that has no filter", async () => {
+  const jobs = create({ queues: [mails] });
+  const others = Object.keys(jobs.with({})).filter((name) => !FOR_ONE_CUSTOMER.includes(name));
+  expect(others).toContain("clear");
+  for (const name of others)
+    await expect(jobs.for("a")[name](mails, {})).rejects.toThrow(`${name} would cover other customers`);
+});
+
 test.each([
   ["cancel", ["a"], undefined],
   ["find", ["a"], undefined],
