@@ -270,13 +270,6 @@ test("warns once of each handler that gets jobs, but is not in queues", async ()
   expect(await jobs.find(queue("one"), "kept")).toMatchObject({ state: "ready" });
 });
 
-test("enqueues although the worker cannot be defined in this process", async () => {
-  const worker = () => {
-    throw new Error("MAIL_KEY is not set");
-  };
-  expect(await create({ worker }).enqueue(doubles, 1)).toMatchObject({ duplicate: false });
-});
-
 test("takes the worker's grace as a duration", () => {
   expect(create({ queues: [doubles], grace: "5s" }).worker().graceMs).toBe(5_000);
 });

@@ -7,6 +7,7 @@ import { ROOT } from "../inside/process.ts";
 /** Add a module only if Supabase's runtime has it. That is Deno 2.1.4 without `node:vm`. */
 const ON_SUPABASE = [
   "async_hooks",
+  "buffer",
   "crypto",
   "fs",
   "fs/promises",
