@@ -25,7 +25,7 @@ function printed({ stdout, stderr }: SpawnSyncReturns<string>): unknown {
   return JSON.parse(stdout);
 }
 
-const MODES = ["start", "drain", "testWorker"];
+const MODES = ["start", "drain", "testJobs"];
 
 // The flag gives Node the AsyncLocalStorage of version 22. `versions.test.ts` drains on Node and Deno too.
 for (const runtime of [...RUNTIMES, "node --no-async-context-frame"])

@@ -13,10 +13,10 @@ await tenant.run("first", async () => {
   tenant.enterWith("entered");
   const mode = process.argv[2];
   if (mode === "start") await jobs.start();
-  if (mode === "testWorker") {
-    const { testWorker } = await import("../../../runtimes/testing.ts");
+  if (mode === "testJobs") {
+    const { testJobs } = await import("../../../runtimes/testing.ts");
     const { queue } = await import("../../../src/mod.ts");
-    const worker = testWorker(jobs.worker());
+    const worker = testJobs(jobs);
     for (let index = 0; index < 1_000; index++)
       await worker.enqueue(queue<string>(index < 3 ? "flow" : "plain"), `tenant ${index % 50}`);
     await worker.run();
