@@ -9,6 +9,7 @@
  *
  * registerCases(test, {
  *   name: "my-broker",
+ *   isFull: true,
  *   lacks: { waits: "its claims return at once" },
  *   shortMs: 200,
  *   start: async () => ({

@@ -1,5 +1,5 @@
 /**
- * Gives `verdictAppend` to an adapter that has `append`, and carries out a request in one transaction.
+ * Lets verdicts append, for an adapter whose saves can, and which carries out a request in one transaction.
  *
  * @module
  */

@@ -68,13 +68,9 @@ describe("the core uses the Platform port only", () => {
 });
 
 test("the core asks only port/capabilities.ts what a store supports", () => {
-  const reads = /\.capabilities\b|\bcapabilities\.|\blacks(Records|JobIndex)\b(?!\?:)/;
+  const reads = /\.capabilities\b|\bcapabilities\./;
   const readers = sources.filter(({ path, code }) => room(path) === "src" && reads.test(code));
-  // The route for moves sends the whole list to the command line.
-  expect(readers.map(({ path }) => path).sort()).toEqual([
-    "src/http/routes/move.ts",
-    "src/port/capabilities.ts",
-  ]);
+  expect(readers.map(({ path }) => path)).toEqual(["src/port/capabilities.ts"]);
 });
 
 describe("tidiness", () => {

@@ -41,7 +41,7 @@ export class Link {
     this.#options = options;
     this.#clock = clock;
     this.#connection = engine.connect();
-    const lacks = options.canAppend ? [] : ["append", "verdictAppend"];
+    const lacks = options.canAppend ? [] : ["append"];
     if (options.isSocket) lacks.push("exchange");
     const requests = () => (options.isSocket ? Math.min(1, this.#requests) : this.#requests);
     this.broker = {
