@@ -2,7 +2,7 @@
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import { bunPlatform } from "../../runtimes/platform/bun.ts";
 import type { Broker, ClaimReply } from "../../src/broker.ts";
-import * as today from "../../src/mod.ts";
+import * as today from "../upgrades/stored/today.ts";
 import { until } from "./until.ts";
 
 export const [LOW, HIGH, KEYS] = [2, 20, 1_000];
@@ -95,11 +95,7 @@ export async function changeLimitUnderLoad(connect: () => Broker, rounds: number
       [isRaised, isFull, full] = [true, false, Promise.withResolvers()];
       await producer.limitKey(work, "big", { running: HIGH });
       if (older && round === 0) workers.push(await start(older));
-      await until("the big key is at its limit", async () => {
-        // No job of the key ends meanwhile, and an older worker's claim calls no further one.
-        if (older) await producer.limitKey(work, "big", { running: HIGH });
-        return isFull;
-      });
+      await until("the big key is at its limit", () => isFull);
       await producer.limitKey(work, "big", { running: LOW });
       [isRaised, lowerings] = [false, lowerings + 1];
       const before = report.afterLowering;

@@ -1,5 +1,5 @@
 // needs: history, redis, postgres
-/** The limits of single keys beside the workers of 0.5.0. */
+/** The limits of single keys beside the workers of the previous release. */
 import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,11 +10,11 @@ import { changeLimitUnderLoad, HIGH, LOW } from "../support/limited_key_load.ts"
 import { startPostgres } from "../support/postgres_server.ts";
 import { startRedis } from "../support/redis_server.ts";
 import { sized } from "../support/sized.ts";
-import { load, ROOT, unpack } from "./stored/releases.ts";
+import { load, PREVIOUS_RELEASE, ROOT, unpack } from "./stored/releases.ts";
 
 const stack = new AsyncDisposableStack();
 afterAll(() => stack.disposeAsync());
-const release = stack.use(unpack("8cfdef4d"));
+const release = stack.use(unpack(PREVIOUS_RELEASE));
 const folder = stack.adopt(mkdtempSync(join(tmpdir(), "eddy-mixed-")), (path) =>
   rmSync(path, { recursive: true }),
 );
@@ -39,7 +39,7 @@ const BROKERS: Record<string, (root: string) => Promise<() => Broker>> = {
 };
 
 for (const [name, connector] of Object.entries(BROKERS)) {
-  test(`${name}: a worker of 0.5.0 runs the jobs that a key's limit has held back`, async () => {
+  test(`${name}: a released worker runs the jobs that a key's limit has held back`, async () => {
     async function open(root: string, rules?: QueueRules) {
       const broker = stack.adopt((await connector(root))(), (one) => one.close());
       const queue = broker.queue("held-back", {
@@ -69,14 +69,13 @@ for (const [name, connector] of Object.entries(BROKERS)) {
     expect(await current.limitedKeys!()).toEqual([{ key: "a", running: 1 }]);
   }, 120_000);
 
-  test(`${name}: a worker of 0.5.0 loses nothing while a key is raised and lowered`, async () => {
+  test(`${name}: a released worker loses nothing while a key is raised and lowered`, async () => {
     await using older = await load(release.root, (await connector(release.root))());
     const report = await changeLimitUnderLoad(await connector(ROOT), sized(2, 10), older);
     console.log(name, JSON.stringify(report));
     expect(report).toMatchObject({
       peak: HIGH,
-      // Elsewhere, the older worker may take a job that was ready before the limit was lowered.
-      ...(name === "postgres" && { beyondLimit: 0 }),
+      beyondLimit: 0,
       left: 0,
       limits: [{ key: "big", running: LOW }],
     });

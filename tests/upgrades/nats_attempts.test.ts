@@ -7,9 +7,9 @@ import { queue } from "../../runtimes/app/mod.ts";
 import { appOn, insist, untilEmpty } from "../brokers/nats/keys/apps.ts";
 import { LONG, natsForFile } from "../support/nats_fixture.ts";
 import { until } from "../support/until.ts";
-import { unpack } from "./stored/releases.ts";
+import { PREVIOUS_RELEASE, unpack } from "./stored/releases.ts";
 
-const release = unpack("99d39dbd");
+const release = unpack(PREVIOUS_RELEASE);
 afterAll(() => release[Symbol.dispose]());
 const { NatsBroker: OlderBroker } = await import(`${release.root}/adapters/nats/mod.ts`);
 
@@ -38,14 +38,14 @@ describe.each(["2.10", "newest"])("nats-server %s", (version) => {
   const MISHAPS = {
     lost: lose,
     crash: (name) => until("the job comes", async () => (await claim(name, NatsBroker)) > 0),
-    "crash of 0.7.0": (name) => until("the job comes", async () => (await claim(name, OlderBroker)) > 0),
+    "released crash": (name) => until("the job comes", async () => (await claim(name, OlderBroker)) > 0),
   };
 
   test.each([
     [["lost"], 1, [1]],
-    [["lost", "crash of 0.7.0"], 1, []],
-    [["lost", "crash", "crash of 0.7.0"], 2, []],
-    [["crash of 0.7.0", "lost", "crash", "lost"], 3, [3]],
+    [["lost", "released crash"], 1, []],
+    [["lost", "crash", "released crash"], 2, []],
+    [["released crash", "lost", "crash", "lost"], 3, [3]],
   ])("after %j, a job with maxAttempts %d runs as attempt %j", async (mishaps, maxAttempts, expected) => {
     const [name, attempts] = [nats.name(), []];
     const handler = queue(name).handle((job) => void attempts.push(job.attempt), {

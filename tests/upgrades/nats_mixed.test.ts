@@ -1,10 +1,10 @@
 // needs: nats, history
-/** Producers and workers of 0.6.0 share their queues with today's, and all of them are killed. */
+/** Producers and workers of the previous release share their queues with today's, and all are killed. */
 import { afterAll, expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import type { Jobs, Queue } from "../../runtimes/app/mod.ts";
+import type { Jobs, QueueDefinition } from "../../runtimes/app/mod.ts";
 import { eventually } from "../support/eventually.ts";
 import { NatsCluster } from "../support/nats_cluster.ts";
 import { startNats } from "../support/nats_server.ts";
@@ -12,10 +12,12 @@ import { Operator } from "../support/nats_tap.ts";
 import { sized } from "../support/sized.ts";
 import { until } from "../support/until.ts";
 import type { Body, JobEvent, Part } from "./nats_mixed_program.ts";
-import { ROOT, unpack } from "./stored/releases.ts";
+import { PREVIOUS_RELEASE, ROOT, unpack } from "./stored/releases.ts";
 
-const release = unpack("23faddf0");
-afterAll(() => release[Symbol.dispose]());
+const [release, withShortSubjects] = [unpack(PREVIOUS_RELEASE), unpack("23faddf0")];
+afterAll(() => {
+  for (const folder of [release, withShortSubjects]) folder[Symbol.dispose]();
+});
 
 const KILLS_EACH = sized(1, 10);
 /** Too many for a client to list them all. */
@@ -52,7 +54,7 @@ function start(part: Part, broker: string) {
 async function forEachQueue(
   root: string,
   broker: string,
-  use: (jobs: Jobs, target: Queue<Body>) => Promise<unknown>,
+  use: (jobs: Jobs, target: QueueDefinition<Body>) => Promise<unknown>,
 ) {
   const { createJobs, queue } = await import(`${root}/runtimes/app/mod.ts`);
   const jobs = createJobs({ broker });
@@ -76,10 +78,10 @@ async function prepare(root: string, broker: string, length: number) {
   await forEachQueue(root, broker, (jobs, target) => jobs.enqueueMany(target, far));
 }
 
-/** @param farJobs how many far jobs today's code adds to each queue, beside those of 0.6.0. */
+/** @param farJobs how many far jobs today's code adds to each queue, beside those with short subjects. */
 async function share(broker: string, farJobs: number) {
   await using stack = new AsyncDisposableStack();
-  await prepare(release.root, broker, FAR_JOBS);
+  await prepare(withShortSubjects.root, broker, FAR_JOBS);
   await prepare(ROOT, broker, farJobs);
   // The streams now have both forms of a delayed job's subject.
   const operator = stack.adopt(await Operator.connect(broker.split(",")[0]!), (one) => one.close());

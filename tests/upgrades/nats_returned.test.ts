@@ -9,13 +9,13 @@ import { insist, untilEmpty } from "../brokers/nats/keys/apps.ts";
 import { LONG, natsForFile } from "../support/nats_fixture.ts";
 import { sized } from "../support/sized.ts";
 import { until } from "../support/until.ts";
-import { unpack } from "./stored/releases.ts";
+import { PREVIOUS_RELEASE, unpack } from "./stored/releases.ts";
 
-const release = unpack("32f92b50");
+const release = unpack(PREVIOUS_RELEASE);
 afterAll(() => release[Symbol.dispose]());
 const RELEASES = {
   today: { createJobs, queue, NatsBroker },
-  "0.9.0": {
+  released: {
     ...(await import(`${release.root}/runtimes/app/mod.ts`)),
     ...(await import(`${release.root}/adapters/nats/mod.ts`)),
   },
@@ -45,7 +45,7 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
   const isJob = (outcome) => outcome.length > 0;
   const MISHAPS = {
     crash: (name) => claim(name, RELEASES.today, isJob),
-    "crash of 0.9.0": (name) => claim(name, RELEASES["0.9.0"], isJob),
+    "released crash": (name) => claim(name, RELEASES.released, isJob),
     "no room": (name) => refuse(name).then(() => makeRoom(name)),
     // The refused worker keeps trying to release the job, for half a lease.
     "room at once": (name) => refuse(name, () => makeRoom(name).then(() => Bun.sleep(leaseMs / 2))),
@@ -57,11 +57,11 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     [["crash", "no room", "room at once"], "today", 3, [2, 3]],
     [["crash", "no room", "crash"], "today", 4, [3, 4]],
     [["crash", "crash", "crash"], "today", 3, []],
-    [["crash", "crash"], "0.9.0", 4, [3, 4]],
-    [["crash of 0.9.0", "crash", "crash of 0.9.0"], "today", 3, []],
-    [["crash of 0.9.0", "crash", "crash"], "0.9.0", 3, []],
+    [["crash", "crash"], "released", 4, [3, 4]],
+    [["released crash", "crash", "released crash"], "today", 3, []],
+    [["released crash", "crash", "crash"], "released", 3, []],
   ])(
-    "after %j, a worker of %s with maxAttempts %d runs attempts %j",
+    "after %j, a %s worker with maxAttempts %d runs attempts %j",
     async (mishaps, last, maxAttempts, expected) => {
       const [name, attempts] = [nats.name(), []];
       const { createJobs, queue, NatsBroker } = RELEASES[last];

@@ -1,17 +1,19 @@
 // needs: nats, history
-/** Today's code works for users who have only the permissions that the manual of 0.6.0 lists. */
+/** Today's code works for users who have only the permissions that the previous release's manual lists. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { queue } from "../../runtimes/app/mod.ts";
 import { entriesOf, granted } from "../support/nats_rights.ts";
 import { type NatsVersion, startNats } from "../support/nats_server.ts";
 import { until } from "../support/until.ts";
-import { ROOT, unpack } from "./stored/releases.ts";
+import { PREVIOUS_RELEASE, ROOT, unpack } from "./stored/releases.ts";
 
-const release = unpack("23faddf0");
-afterAll(() => release[Symbol.dispose]());
+const [release, withFewerSubjects] = [unpack(PREVIOUS_RELEASE), unpack("23faddf0")];
+afterAll(() => {
+  for (const folder of [release, withFewerSubjects]) folder[Symbol.dispose]();
+});
 
-const manual = execFileSync("git", ["show", "23faddf0:docs/brokers/nats.md"], {
+const manual = execFileSync("git", ["show", `${PREVIOUS_RELEASE}:docs/reference/brokers/nats.md`], {
   cwd: ROOT,
   encoding: "utf8",
 });
@@ -53,14 +55,28 @@ async function deployment(version: NatsVersion, roots: readonly string[]) {
     await (await as("owner", [emails], root)).drain(NO_WAIT);
   }
   const far = Array.from({ length: FAR_JOBS }, (_, at) => ({ body: "far", delay: 86_400_000 + at * 60_000 }));
-  await (await as("producer")).enqueueMany(queue("emails"), far);
+  const { queue: queueOf } = await import(`${roots.at(-1)}/runtimes/app/mod.ts`);
+  await (await as("producer", undefined, roots.at(-1))).enqueueMany(queueOf("emails"), far);
   return Object.assign(stack, { as, errors });
 }
 
+test("a stream that lacks two subjects is refused with the cure, until its owner has looked at it", async () => {
+  await using app = await deployment("newest", [withFewerSubjects.root]);
+  const emails = queue("emails");
+  const enqueue = async () => (await app.as("producer")).enqueue(emails, "later", { delay: "1h" });
+  await expect(enqueue()).rejects.toThrow(
+    "lacks the subjects eddy.jobs.emails.later.*.*.*.> and eddy.jobs.emails.keys.*.line. Add them, or run `eddy stats` once",
+  );
+  const owner = await app.as("owner");
+  expect(await owner.counts(emails)).toMatchObject({ delayed: FAR_JOBS });
+  await enqueue();
+  expect(await owner.counts(emails)).toMatchObject({ delayed: FAR_JOBS + 1 });
+});
+
 for (const version of ["2.10", "newest"] as const)
   describe.each([
-    ["streams of 0.6.0", [release.root]],
-    ["streams of 0.6.0 that their owner has opened since", [release.root, ROOT]],
+    ["streams of the previous release", [release.root]],
+    ["streams of 0.6.0 that their owner has opened since", [withFewerSubjects.root, ROOT]],
     ["new streams", [ROOT]],
   ])(`the server ${version}, %s`, (_, roots) => {
     test.each(["worker", "stateWorker"] as const)("a producer's jobs run as the user %s", async (user) => {

@@ -1,5 +1,5 @@
 // needs: history, redis
-/** Stopped scripts beside the workers of 0.6.0, and the repair of what those of 0.6.0 and 0.7.0 left. */
+/** Stopped scripts beside the previous release, and the repair of what those of 0.6.0 and 0.7.0 left. */
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { ACK, drain, ids, job, leaseId, ofKey, put, settle, take } from "../../adapters/conformance/steps.ts";
@@ -8,37 +8,42 @@ import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import type { BrokerQueue, QueueRules } from "../../src/broker.ts";
 import { passRedisTime } from "../support/redis_clock.ts";
 import { redisForFile } from "../support/redis_fixture.ts";
-import { FEATURES, newWorld, runSome, SCENARIOS, SETTINGS, type World } from "../support/redis_scenarios.ts";
+import { FEATURES, newWorld, runSome, SCENARIOS, SETTINGS } from "../support/redis_scenarios.ts";
 import { StopTally, stopAtEachWrite } from "../support/redis_stops.ts";
 import { sized } from "../support/sized.ts";
 import { upstashForFile } from "../support/upstash_model.ts";
-import { unpack } from "./stored/releases.ts";
+import { PREVIOUS_RELEASE, unpack } from "./stored/releases.ts";
 
 const redis = redisForFile();
 const upstash = upstashForFile(redis);
-const release = unpack("23faddf0");
-const { RedisBroker }: typeof Adapter = await import(join(release.root, "adapters/redis/mod.ts"));
-const withUndoLogs = unpack("99d39dbd");
-const logging: typeof Adapter = await import(join(withUndoLogs.root, "adapters/redis/mod.ts"));
+const folders = new DisposableStack();
+const adapterOf = (commit: string): Promise<typeof Adapter> =>
+  import(join(folders.use(unpack(commit)).root, "adapters/redis/mod.ts"));
+const previous = await adapterOf(PREVIOUS_RELEASE);
+const withoutUndoLogs = await adapterOf("23faddf0");
+const logging = await adapterOf("99d39dbd");
 const tally = new StopTally();
 afterAll(() => {
-  release[Symbol.dispose]();
-  withUndoLogs[Symbol.dispose]();
+  folders.dispose();
   console.log(String(tally));
 });
 
-async function openOld(name: string, rules?: QueueRules): Promise<BrokerQueue> {
-  const old = new RedisBroker({ url: upstash.url, token: "old", onWarning() {} }).queue(name, {
+function queueOf({ RedisBroker }: typeof Adapter, name: string, rules?: QueueRules): BrokerQueue {
+  return new RedisBroker({ url: upstash.url, token: "old", onWarning() {} }).queue(name, {
     ...SETTINGS,
     rules,
   });
-  await old.open();
-  return old;
 }
 
-async function cancelListedGroups({ broker }: World) {
-  const jobs = createJobs({ broker: () => broker });
-  for (const { id } of await jobs.groups(queue("main"))) await jobs.cancelGroup(queue("main"), id);
+async function opened(queue: BrokerQueue): Promise<BrokerQueue> {
+  await queue.open();
+  return queue;
+}
+
+/** The previous release fails at an undo log of today's, and a worker tries again after such an error. */
+function waitsForCleanUp(error: Error): never[] {
+  expect(error.name).toBe("BrokerError");
+  return [];
 }
 
 const NAMES = sized(
@@ -50,34 +55,36 @@ const NAMES = sized(
 
 for (const title of ["runs in the queue", "runs in the queue, keys and ids"]) {
   test.each(NAMES)(
-    `with ${title}, a worker of 0.6.0 comes first after a stop: %s`,
+    `with ${title}, a released worker comes first after a stop: %s`,
     (name) =>
       stopAtEachWrite(
         upstash,
-        // That worker voids the undo log, so copies may stay.
-        async () => ({ ...(await newWorld(upstash, FEATURES[title]!)), hasRuns: false }),
+        () => newWorld(upstash, FEATURES[title]!),
         name,
         tally,
         async (world) => {
-          const old = await openOld("main");
-          await put(old, ...world.jobs("old"));
           await world.passTime();
-          return await runSome(world, old, false);
+          return await opened(queueOf(previous, "main"))
+            .then((old) => runSome(world, old, false))
+            .catch(waitsForCleanUp);
         },
-        // A group is stored before its jobs. Without the undo log, nothing shows that they will not come.
-        name === "enqueue a stored group" ? cancelListedGroups : undefined,
       ),
     600_000,
   );
 }
 
-test.each(NAMES)(
-  "today's code follows the undo log of 0.7.0: %s",
-  (name) => {
+test.each(
+  NAMES.flatMap((name) => [
+    ["0.7.0", name, logging],
+    ["the previous release", name, previous],
+  ]),
+)(
+  "today's code follows the undo log of %s: %s",
+  (_, name, { RedisBroker }) => {
     let options = {};
     const connect = (given = {}) => {
       options = given;
-      return new logging.RedisBroker({ url: upstash.url, token: "old", onWarning() {}, ...given });
+      return new RedisBroker({ url: upstash.url, token: "old", onWarning() {}, ...given });
     };
     const old = { connect, send: upstash.send.bind(upstash) };
     const create = () => newWorld(old, FEATURES["runs in the queue, keys and ids"]!);
@@ -92,13 +99,12 @@ test.each(NAMES)(
   600_000,
 );
 
-test("a worker of 0.7.0 comes first after a stop in a large fan-out", async () => {
+test("a released worker comes first after a stop in a large fan-out", async () => {
   const jobs = Array.from({ length: 301 }, (_, n) => job(`j${n}`, { dedupe: true }));
   const enqueue = jobs.map((one) => ({ queue: "other", job: one, dedupeWindowMs: 0 }));
   for (let [nth, isStopped] = [1, true]; isStopped; nth += sized(7, 1)) {
     await upstash.send("FLUSHALL");
-    const old = new logging.RedisBroker({ url: upstash.url, token: "old", onWarning() {} });
-    const [oldMain, oldOther] = [old.queue("main", SETTINGS), old.queue("other", SETTINGS)];
+    const [oldMain, oldOther] = [queueOf(previous, "main"), queueOf(previous, "other")];
     const token = `dies${nth}`;
     const [main, again] = [token, "lives"].map((one) =>
       upstash.connect({ token: one }).queue("main", SETTINGS),
@@ -114,14 +120,15 @@ test("a worker of 0.7.0 comes first after a stop in a large fan-out", async () =
     upstash.refuse({ kind: "stop", nth });
     await settle(main, held, { kind: "ack", enqueue }).catch(() => {});
     upstash.refuse(undefined);
-    const ran = [...(await drain(oldOther)), ...(await drain(oldMain))];
+    const ran = [];
+    for (const old of [oldOther, oldMain]) ran.push(...(await drain(old).catch(waitsForCleanUp)));
     await settle(again, held, { kind: "ack", enqueue });
     expect(ids([...ran, ...(await drain(oldOther))]), `write ${nth}`).toEqual(ids(jobs));
   }
 }, 600_000);
 
 test("workers of both releases take turns on an ordered key, in a queue with undo logs", async () => {
-  const old = await openOld("turns", { perKey: { ordered: true } });
+  const old = await opened(queueOf(previous, "turns", { perKey: { ordered: true } }));
   const current = upstash.connect().queue("turns", SETTINGS);
   await current.open();
   await upstash.send("HSET", "eddy:{turns}:queue", "runs", "1");
@@ -143,7 +150,7 @@ async function afterOldStops(
 ): Promise<number> {
   for (let [nth, damaged] = [1, 0]; ; nth++) {
     await upstash.send("FLUSHALL");
-    const work = await prepare(await openOld("q", { perKey: { ordered: true } }));
+    const work = await prepare(await opened(queueOf(withoutUndoLogs, "q", { perKey: { ordered: true } })));
     upstash.refuse({ kind: "stop", nth });
     const [{ status }] = await Promise.allSettled([work()]);
     upstash.refuse(undefined);

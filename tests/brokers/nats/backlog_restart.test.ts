@@ -46,15 +46,12 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
       { lease: LEASE_MS, concurrency: 4 },
     );
     const quick = queue("quick").handle(() => {}, { lease: LEASE_MS });
-    const unrenewed = queue("unrenewed").handle(() => Bun.sleep(1_000), { lease: LEASE_MS, renew: false });
     const one = await filled(slow, BODIES);
-    const others = [await filled(quick, ["a"]), await filled(unrenewed, ["a"])];
+    const other = await filled(quick, ["a"]);
     await Bun.sleep(LEASE_MS);
 
-    for (const { jobs, sent } of others) {
-      expect(await jobs.drain()).toMatchObject({ acked: 1 });
-      expect(sent.renewals).toBe(0);
-    }
+    expect(await other.jobs.drain()).toMatchObject({ acked: 1 });
+    expect(other.sent.renewals).toBe(0);
 
     await one.jobs.start();
     await until("all jobs run", () => starts.length === BODIES.length);

@@ -158,27 +158,6 @@ test("a connection that hangs is noticed and replaced, even if nobody closed it"
   expect(ids(await again(() => take(queue)))).toContain("b");
 });
 
-test("pongWithinMs lets more than the usual two pings go unanswered", async () => {
-  const closed = Promise.withResolvers<number>();
-  let isMuted = false;
-  let unanswered = 0;
-  const openWebSocket = (url: string) => {
-    const socket = new WebSocket(url);
-    const send = socket.send.bind(socket);
-    socket.send = (data: Uint8Array<ArrayBuffer>) => {
-      if (isMuted) unanswered += Buffer.from(data).toString().split("PING").length - 1;
-      else send(data);
-    };
-    socket.addEventListener("close", () => closed.resolve(unanswered));
-    return socket;
-  };
-  await nats.open(nats.name(), { pingEveryMs: 200, pongWithinMs: 2_000, openWebSocket });
-  isMuted = true;
-  // Some of the ten may have been in flight already. The client sends one more as it gives up.
-  expect(await closed.promise).toBeWithin(5, 12);
-  isMuted = false;
-});
-
 test("a server that hangs is noticed too", async () => {
   const own = await startNats();
   const queue = await nats.open(

@@ -18,7 +18,8 @@ import {
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import type { BrokerQueue, NewJob, QueueRules } from "../../../src/broker.ts";
-import * as eddy from "../../../src/mod.ts";
+import { queue as define, jobFor } from "../../../src/mod.ts";
+import { defineWorker, drain as drainWorker, Producer } from "../../support/parts.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
 
 const SETTINGS = { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
@@ -204,24 +205,24 @@ describe.each(["commit", "rollback"])("a transaction that ends with %s", (end) =
 
 test("a drain runs a group while a transaction enqueues another, and the id of its last job", async () => {
   const runtime = { broker, platform: bunPlatform() };
-  const producer = new eddy.Producer(runtime);
-  const texts = eddy.queue<string>("texts");
+  const producer = new Producer(runtime);
+  const texts = define<string>("texts");
   const ran: string[] = [];
-  const worker = eddy.defineWorker({ queues: [texts.handle(({ body }) => void ran.push(body))] });
+  const worker = defineWorker({ queues: [texts.handle(({ body }) => void ran.push(body))] });
   const group = (by: eddy.Producer, name: string) =>
     by.enqueueMany(texts, [{ body: name, key: "k" }], {
-      whenDone: eddy.jobFor(texts, `after ${name}`, { id: name }),
+      whenDone: jobFor(texts, `after ${name}`, { id: name }),
     });
   await group(producer, "a");
   await group(producer, "b");
   await sql.begin(async (tx) => {
     await group(producer.with(tx), "c");
     await producer.with(tx).enqueue(texts, "instead", { id: "a" });
-    await eddy.drain(worker, { ...runtime, budget: { maxWait: 0 } });
+    await drainWorker(worker, { ...runtime, budget: { maxWait: 0 } });
     expect(ran.splice(0)).toEqual(["a", "b", "after b"]);
   });
   await server.passMs(2_000);
-  await eddy.drain(worker, runtime);
+  await drainWorker(worker, runtime);
   expect(ran).toEqual(["c", "instead", "after c"]);
 });
 
@@ -229,17 +230,17 @@ test.each([
   ["limits", ["a"]],
   ["empty", []],
 ])("a drain behind a lock reports %p with the ready jobs %p", async (stopped, ready) => {
-  const mails = eddy.queue(`locked-${stopped}`);
-  const worker = eddy.defineWorker({ queues: [mails.handle(() => {})] });
+  const mails = define(`locked-${stopped}`);
+  const worker = defineWorker({ queues: [mails.handle(() => {})] });
   const runtime = { broker, platform: bunPlatform() };
   const queue = await open({}, mails.name);
   for (const id of ready) await put(queue, job(id, { body: "1" }));
   await sql`insert into eddy.messages (queue, id, kind, name, value) values (${mails.name}, 'b', 'signal', 'x', '1')`;
   await sql.begin(async (tx) => {
     await tx`select eddy.remember_ended(n, 'b', eddy.clock()) from eddy.queues where name = ${mails.name}`;
-    expect(await eddy.drain(worker, runtime)).toMatchObject({ stopped, jobs: 0, nextDueMs: 0 });
+    expect(await drainWorker(worker, runtime)).toMatchObject({ stopped, jobs: 0, nextDueMs: 0 });
   });
-  expect(await eddy.drain(worker, runtime)).toMatchObject({ stopped: "empty", acked: ready.length });
+  expect(await drainWorker(worker, runtime)).toMatchObject({ stopped: "empty", acked: ready.length });
 });
 
 test("a request that gets no connection says so, and does not only blame Postgres", async () => {

@@ -24,7 +24,8 @@ import {
   type QueueRules,
   type Verdict,
 } from "../../../src/broker.ts";
-import * as eddy from "../../../src/mod.ts";
+import { queue as define, UnknownJobError } from "../../../src/mod.ts";
+import { defineWorker, drain as drainWorker, Producer } from "../../support/parts.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
 import { sized } from "../../support/sized.ts";
 
@@ -204,16 +205,16 @@ test.each<Verdict>([ACK, { kind: "ack", keep: { forMs: 60_000, most: 1 } }, { ki
 
 test("a producer's transaction enqueues a job and signals it, and outlives an unknown job", async () => {
   const deps = { broker, platform: bunPlatform() };
-  const orders = eddy.queue("orders");
+  const orders = define("orders");
   await sql.begin(async (tx) => {
-    const producer = new eddy.Producer(deps).with(tx);
+    const producer = new Producer(deps).with(tx);
     await producer.enqueue(orders, null, { id: "a" });
-    await expect(producer.signal(orders, "b", "paid")).rejects.toThrow(eddy.UnknownJobError);
+    await expect(producer.signal(orders, "b", "paid")).rejects.toThrow(UnknownJobError);
     expect(await producer.signal(orders, "a", "paid", { text: "\0ü" })).toBe("delivered");
   });
   const values: unknown[] = [];
-  const handler = orders.handle(async (order) => values.push(await order.waitFor("paid")));
-  await eddy.drain(eddy.defineWorker({ queues: [handler], log: () => {} }), deps);
+  const handler = orders.workflow(async (order) => values.push(await order.waitFor("paid")));
+  await drainWorker(defineWorker({ queues: [handler], log: () => {} }), deps);
   expect(values).toEqual([{ text: "\0ü" }]);
 });
 

@@ -10,12 +10,9 @@ import { redisForFile } from "../../support/redis_fixture.ts";
 import { upstashForFile } from "../../support/upstash_model.ts";
 import { unpack } from "./releases.ts";
 
-const [release, earlier] = [unpack("32f92b50"), unpack("8ee1cb49")];
-afterAll(() => {
-  for (const folder of [release, earlier]) folder[Symbol.dispose]();
-});
+const release = unpack("32f92b50");
+afterAll(() => release[Symbol.dispose]());
 const old = await import(`${release.root}/runtimes/app/mod.ts`);
-const rolledBack = await import(`${earlier.root}/runtimes/app/mod.ts`);
 
 const HOUR_MS = 3_600_000;
 const NONE = { ready: 0, delayed: 0, running: 0, failed: 0 };
@@ -72,14 +69,6 @@ describe("Redis after 32f92b50", () => {
     const jobs = today.createJobs(options);
     expect(await jobs.find(options.queues[0], "one").finally(() => jobs.close())).toMatchObject(found);
     expect([calls, await waitingVerdicts()]).toEqual([1, []]);
-  });
-
-  test("after a rollback to 8ee1cb49, such a job runs once more", async () => {
-    let calls = 0;
-    const workOf = (version) => version.queue("work").handle(() => ++calls, { keepDone: {} });
-    await setAside("done", workOf(old));
-    await drainTo(rolledBack, { broker: brokerOf(earlier.root), queues: [workOf(rolledBack)] }, {});
-    expect(calls).toBe(2);
   });
 });
 

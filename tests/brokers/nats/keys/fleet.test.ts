@@ -7,7 +7,7 @@ import { eventually } from "../../../support/eventually.ts";
 import type { NatsVersion } from "../../../support/nats_server.ts";
 import { sized } from "../../../support/sized.ts";
 import { until } from "../../../support/until.ts";
-import { ROOT, unpack } from "../../../upgrades/stored/releases.ts";
+import { PREVIOUS_RELEASE, ROOT, unpack } from "../../../upgrades/stored/releases.ts";
 import { insist, untilEmpty } from "./apps.ts";
 import { notesFile, SETUPS, spawnWorker, startServers, stepDown } from "./fleet.ts";
 import { judge, LIMITS, type WorkerNote } from "./judge.ts";
@@ -29,7 +29,7 @@ async function startFleet(
 ) {
   const { broker, operator, connect } = await startServers(stack, version, replicas);
   const { file, notes } = notesFile<Note>(stack);
-  const older = isMixed ? stack.use(unpack("99d39dbd")).root : ROOT;
+  const older = isMixed ? stack.use(unpack(PREVIOUS_RELEASE)).root : ROOT;
   const url = isMixed ? await Promise.all(broker.url.map((one) => farAway(one, stack, 6))) : broker.url;
   /** The second worker may be of the last release. The third one drains. */
   const spawn = (at: number) => {
@@ -117,7 +117,7 @@ describe.each([...sized([SETUPS[0]], SETUPS)])("calm, nats-server %s with %d nod
   });
 });
 
-const MIXED = "from afar and beside 0.7.0";
+const MIXED = "from afar and beside the previous release";
 const FLEETS = sized([SETUPS[1]], SETUPS).flatMap((one) => [
   [...one, "nearby"],
   [...one, MIXED],

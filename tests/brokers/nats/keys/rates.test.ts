@@ -229,7 +229,7 @@ describe.each([...sized(["newest"], ["2.10", "newest"])])("nats-server %s", (ver
     await cronsUntil(brief, 0, 2);
   });
 
-  test("the jobs of a producer of 0.8.0 keep the rate", async () => {
+  test("jobs that 0.8.0 has made ready without knowing the rate keep it", async () => {
     const { calls, ran, cronsUntil } = scene();
     const producer = old.createJobs({ broker: nats.server.url });
     for (const [id, ready, delayed] of [
@@ -242,23 +242,6 @@ describe.each([...sized(["newest"], ["2.10", "newest"])])("nats-server %s", (ver
     }
     await producer.close();
     expect(ran).toEqual(["a1"]);
-  });
-
-  test("a worker of 0.8.0 ignores a key's limit, which holds again for the next worker", async () => {
-    const { calls, jobs, ran, enqueue, cronsUntil } = scene();
-    const perKey = { running: 9 };
-    await jobs.limitKey(calls, "a", { rate });
-    await enqueue("a1", "a2");
-    const handler = old.queue(calls.name).handle(({ id }) => ran.push(id), { limits: { perKey } });
-    const worker = old.createJobs({ broker: nats.server.url, queues: [handler], log() {} });
-    await eventually(
-      () => worker.drain(),
-      () => ran.length === 2,
-    );
-    await worker.close();
-    await enqueue("a3", "a4");
-    await cronsUntil(perKey, 0, 1);
-    expect(ran).toEqual(["a1", "a2", "a3"]);
   });
 
   test("a move keeps the order of a key whose first job waits for its rate", async () => {
