@@ -58,7 +58,7 @@ test.each(PAIRS)(
     const entry = join(release.root, `${worker}_queues.ts`);
     writeFileSync(
       entry,
-      `import * as released from "./runtimes/app/cloudflare.ts";
+      `import * as released from "./runtimes/app/workers.ts";
     import * as current from "${ROOT}/runtimes/app/cloudflare.ts";
     import * as releasedParts from "./runtimes/workers/mod.ts";
     import * as currentParts from "${ROOT}/runtimes/cloudflare/mod.ts";

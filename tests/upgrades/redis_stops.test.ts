@@ -63,7 +63,6 @@ for (const title of ["runs in the queue", "runs in the queue, keys and ids"]) {
         name,
         tally,
         async (world) => {
-          await world.passTime();
           return await opened(queueOf(previous, "main"))
             .then((old) => runSome(world, old, false))
             .catch(waitsForCleanUp);
@@ -123,6 +122,8 @@ test("a released worker comes first after a stop in a large fan-out", async () =
     const ran = [];
     for (const old of [oldOther, oldMain]) ran.push(...(await drain(old).catch(waitsForCleanUp)));
     await settle(again, held, { kind: "ack", enqueue });
+    // Any of today's scripts cleans up.
+    await upstash.connect().queue("other", SETTINGS).open();
     expect(ids([...ran, ...(await drain(oldOther))]), `write ${nth}`).toEqual(ids(jobs));
   }
 }, 600_000);

@@ -216,6 +216,7 @@ test("a producer's transaction enqueues a job and signals it, and outlives an un
   const handler = orders.workflow(async (order) => values.push(await order.waitFor("paid")));
   await drainWorker(defineWorker({ queues: [handler], log: () => {} }), deps);
   expect(values).toEqual([{ text: "\0ü" }]);
+  await new Producer(deps).delete(orders, "a");
 });
 
 test("parked children keep their signals and cancels, and do not count as gone", async () => {

@@ -59,7 +59,7 @@ test("a clear deletes the tail of a run without an id", async () => {
   expect(await server.command("HGET", "eddy:{long}:queue", "runs")).toBeNull();
 
   const { jobs, runs } = await app(ROOT, "long", workflow);
-  await jobs.clear(runs, { states: ["delayed"] });
+  await jobs.clear(runs, { state: "delayed" });
   expect(await jobs.counts(runs)).toMatchObject({ delayed: 0 });
   expect(await server.command("KEYS", "eddy:{long}:tail:*")).toEqual([]);
 });
