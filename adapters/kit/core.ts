@@ -41,6 +41,7 @@ export {
   withHeader,
   writeCounts,
 } from "../../src/job/groups/headers.ts";
+export { ALL_RUNS_PREFIX } from "../../src/job/list/entries.ts";
 export { OWNERS, RUN_PREFIX } from "../../src/job/pages.ts";
 export {
   FIELDS_PAST_EXPIRY,

@@ -13,16 +13,16 @@ import { isRun } from "./saved.ts";
 export type Find = (states?: readonly JobState[], options?: FindOptions) => Promise<PeekedJob | undefined>;
 
 /**
- * Returns the job that the broker prefers. A run that 0.4.0 has restarted does not hold its id, so a broker
- * may show the earlier, finished run instead.
+ * Returns the job that the broker prefers. The restart of a journal without a seed may not hold its id, so a
+ * broker may show the earlier, finished run instead.
  */
 async function current(find: Find): Promise<PeekedJob | undefined> {
   const job = await find();
-  const isOfOldRun =
+  const isDoneWithoutSeed =
     job?.state === "done" &&
     isRun(job) &&
     /"type":"begin","at":\d+(?:\}|,"body"|,"received")/.test(job.saved as string);
-  return (isOfOldRun && (await find(UNFINISHED))) || job;
+  return (isDoneWithoutSeed && (await find(UNFINISHED))) || job;
 }
 
 /** Returns an unfinished job, or else the one that ended last. A run's controls and streams use it. */

@@ -5,6 +5,7 @@
  */
 
 import { AFTER_HEADER } from "../../../../src/broker.ts";
+import { ALL_RUNS_PREFIX } from "../../../kit/core.ts";
 import { REMEMBER_LEASE_MS } from "../../../kit/remembered.ts";
 import { MAX_STEP_BYTES, MAX_STEP_JOBS } from "../../connection/steps.ts";
 import { lua } from "../base/lua.ts";
@@ -87,12 +88,17 @@ local function count_left()
   return left + call('ZCARD', RETURNED) + call('ZCARD', WAITING) + call('ZCOUNT', DELAYED, '-inf', whole(now()))
 end
 
+-- A queue with stored runs may lack the field runs. Without a sweep, their tails would stay.
+local function lists_runs()
+  return call('ZRANGEBYLEX', PREFIX .. 'records:names', '(${ALL_RUNS_PREFIX}', '(${ALL_RUNS_PREFIX}~', 'LIMIT', 0, 1)[1]
+end
+
 prepare()
 if wanted.done then
   removed = drop_done(1000)
   if call('EXISTS', DONE) == 1 then sweep.jobs = 0 end
 end
-if state.window or state.keys or state.grouped or state.related or state.runs then
+if state.window or state.keys or state.grouped or state.related or state.runs or lists_runs() then
   if wanted.ready then
     sweep_waiting(sweep)
     sweep_ready(sweep)
