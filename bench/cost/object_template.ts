@@ -103,6 +103,8 @@ async function waits(app: Deployment, sleepers: number): Promise<Figure[]> {
   await written("run with a child", 1, () => invoke(1));
   await written("child, among 40", 40, () => invoke(40));
   await times(sleepers / 500, () => app.enqueue(500, { body: { wait: "long" } }).then(() => pass(500)));
+  // The finished runs expire first, which is part of their own cost.
+  await app.call(`/pass?ms=${9 * 86_400_000}`);
   const idle = await meter.count(() => app.call("/pass?ms=86400000"));
   const name = "read or written in an idle day, beside the sleepers";
   return [...figures, { name, value: idle.rowsRead + idle.rowsWritten, most: 0 }];

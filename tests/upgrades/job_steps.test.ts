@@ -185,3 +185,17 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
     await expectDead(moved, [...BEGUN, "failed"]);
   }, 180_000);
 });
+
+test("eddy check lists them through the HTTP API of 0.11.0", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { server, folder } = await store("sqlite", stack);
+  const token = "hush-41c7-hush-41c7";
+  const fetch = stack.use(releasedApp(server.url, [])).dashboard({ token });
+  const site = stack.adopt(Bun.serve({ port: 0, hostname: "127.0.0.1", fetch }), (one) => one.stop(true));
+  const args = ["check", "--url", site.url.href, "--queue=plain", "--json"];
+  const { code, out } = await eddy(args, { cwd: folder.path, env: { EDDY_TOKEN: token } });
+  const { problems, notes } = JSON.parse(out);
+  expect(code).toBe(1);
+  expect(problems.flatMap(({ ids }) => ids).sort()).toEqual(BEGUN);
+  expect(notes).toMatchObject([{ queue: "plain", ids: ["failed"] }]);
+}, 180_000);
