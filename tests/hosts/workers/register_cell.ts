@@ -17,8 +17,9 @@ import { type CaseResult, CELLS, type CellName } from "./cells.ts";
 const COUNTS: Record<CellName, number> = {
   memory: EXPECTED.memory,
   "object's sqlite": EXPECTED.sqlite,
-  // Without the 14 for `wake`, the one for `queues`, and the four that need a clock which can be moved.
-  "durable object": EXPECTED.sqlite - 19,
+  // With the three for `publish`. Without the 14 for `wake`, the one for `queues`, and the four that need a
+  // clock which can be moved.
+  "durable object": EXPECTED.sqlite + 3 - 19,
   redis: EXPECTED.redis,
   postgres: EXPECTED.postgres,
   nats: EXPECTED.nats,
