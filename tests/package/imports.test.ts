@@ -182,6 +182,7 @@ describe("the loop", () => {
       "src/platform.ts",
       "src/root_cause.ts",
       "src/util/async.ts",
+      "src/util/jitter.ts",
       "src/util/linked_list.ts",
       "src/util/numbered_ids.ts",
       "src/util/one_at_a_time.ts",
