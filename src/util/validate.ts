@@ -193,7 +193,8 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
 
 /** Returns the sentence that helps after an unknown name. */
 export function didYouMean(name: string, known: readonly string[]): string {
-  const meant = nearest(name, known);
+  // The name of a duration has no unit.
+  const meant = nearest(name, known) ?? nearest(name.replace(/Ms$|-ms$/, ""), known);
   if (meant !== undefined) return `Did you mean "${meant}"?`;
   const longer = startingWith(name, known);
   return `Use one of ${(longer.length > 0 ? longer : known).join(", ")}`;

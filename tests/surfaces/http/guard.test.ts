@@ -1,6 +1,7 @@
 /** Tests who may use the app: callers with the token, or without one, programs on this machine. */
 import { describe, expect, test } from "bun:test";
-import { createApp, isLoopbackHost } from "../../../src/http/mod.ts";
+import { createApp } from "../../../src/http/mod.ts";
+import { isLoopbackHost } from "../../../src/util/loopback.ts";
 import { ask, definitionOf, expectRefusal, memoryBroker, openApp, platform } from "./fixture.ts";
 
 const TOKEN = "hush-1f0c2a";
