@@ -41,7 +41,7 @@ export class WorkerState<Queue extends QueueOfWorker> {
   /** Calls the app's other functions in it, if the platform can enter it at once. */
   readonly runDetached = <T>(run: () => T): T =>
     this.inEmptyContext?.(() => true) === true ? (this.inEmptyContext(run) as T) : run();
-  readonly eventLoop = new EventLoopWatch();
+  readonly eventLoop: EventLoopWatch = new EventLoopWatch();
   /** How long the event loop was blocked, if no event has reported it yet. */
   #blockedMs = 0;
   /** True if the last handler that was called kept the event loop busy for long. */
