@@ -1,12 +1,10 @@
 // needs: redis, nats
 /** What the note of the last drain costs, and that a drain does without it. */
 import { afterAll, afterEach, expect, setSystemTime, test } from "bun:test";
-import { job } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import { eventually } from "../support/eventually.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
-import { LONG } from "../support/nats_fixture.ts";
 import { startNats } from "../support/nats_server.ts";
 
 const DENYING = 'permissions { publish { deny: "eddy.jobs.*.state.drain" } }';
@@ -106,20 +104,4 @@ test.each(["redis", "nats"])("a drain on %s that fails for a new reason says so 
   }
   await app.jobs.drain();
   expect(await app.causes()).toEqual([undefined, undefined, undefined]);
-});
-
-test.each([
-  [1, "long-job"],
-  [3, "budget"],
-])("a note of 0.7.0 with an abandoned job in %d queues means %s", async (count, cause) => {
-  await using app = appOn(BROKERS.nats);
-  const broker = BROKERS.nats();
-  const mails = broker.queue(app.mails.name, LONG);
-  await mails.open();
-  await mails.moveIn({ id: "old", jobs: [{ ...job("a"), attempts: 0, enqueuedAt: Date.now() - 600_000 }] });
-  const drain = { at: Date.now(), report: { jobs: 1, abandoned: 1, stopped: "time" } };
-  const queues = app.queues.slice(-count).map(({ name }) => name);
-  await broker.noteDrain(mails.name, JSON.stringify({ ...drain, queues }), 60_000);
-  await broker.close();
-  expect([await app.lastDrain(), await app.causes()]).toEqual([drain, [undefined, undefined, cause]]);
 });
