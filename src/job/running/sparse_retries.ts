@@ -15,7 +15,7 @@ const SPARSE_DELAYS_MS: readonly number[] = [60_000, 600_000, 3_600_000];
  * Returns the settings for an attempt that has used up a drain's whole budget. The fourth such attempt is the
  * last, because each may repeat an effect. The cause may also be a call that hangs during an outage.
  *
- * @param wholeBudgets how many the job has used up since its last finished step, this one included.
+ * @param wholeBudgets how many the job has used up, this one included.
  */
 export function retriesIfTooBig(settings: RetrySettings, wholeBudgets: number): RetrySettings {
   const delayMs = SPARSE_DELAYS_MS[wholeBudgets - 1];

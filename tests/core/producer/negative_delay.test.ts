@@ -37,7 +37,7 @@ function appOf(options = {}) {
     fetch: (url, init) => route(new Request(url, init)),
   });
   const drained = async () => {
-    expect(await jobs.drain({ budget: { maxWaitMs: 0 } })).toMatchObject({ dead: 0, left: 0 });
+    expect(await jobs.drain({ budget: { maxWait: 0 } })).toMatchObject({ dead: 0, left: 0 });
     return ran.toSorted();
   };
   return {
