@@ -1,5 +1,7 @@
 /** Runs an app's file on Bun or under Cloudflare's limits, with a service and a distant broker. */
+
 import { join, resolve } from "node:path";
+import { appOf } from "../../../bench/edge/bundle.ts";
 import type { QueueCounts } from "../../../src/producer/queue_control.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
@@ -82,7 +84,7 @@ async function onBun(
 
 async function inWorkerd(file: string, env: Env, stack: AsyncDisposableStack, setup: Setup): Promise<Host> {
   const { broker, runner, root = ROOT } = setup;
-  const path = join(root, "runtimes/app", broker === "NATS" ? "workers_nats.ts" : "workers.ts");
+  const path = appOf(root, broker === "NATS");
   const requests = runner === "free" ? 50 : 10_000;
   let output = "";
   const workerd = await Workerd.start({
