@@ -94,8 +94,8 @@ export const COMMANDS: readonly Mutant[] = [
     name: "commands-stats-known-queues",
     loses: "a misspelt queue does not show as an empty one",
     file: "runtimes/cli/store/with_store.ts",
-    search: "const worker = known?.definition;",
-    replace: "const worker = names.length > 0 ? undefined : known?.definition;",
+    search: "const whole = known?.definition;",
+    replace: "const whole = names.length > 0 ? undefined : known?.definition;",
     tests: ["tests/surfaces/cli/folder_worker.test.ts"],
   },
   {
