@@ -183,7 +183,7 @@ describe.each(sized(["2.10"], ["2.10", "newest"]))("on nats-server %s", (version
         const answer = await call(today).catch((error) => error);
         if (answer instanceof Error) {
           expect(answer).toMatchObject({ code: "broker-failed", unchanged: true });
-          expect(answer.message).toMatch(/still reading the ids .* earlier release .* Try again/);
+          expect(answer.message).toMatch(/still reading the ids .* without a record .* Try again/);
           expect(failures).toBeLessThan(20);
           continue;
         }
