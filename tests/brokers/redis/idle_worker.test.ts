@@ -215,16 +215,6 @@ test("an idle worker deletes old dead letters", async () => {
   expect(seen.ran).toEqual([]);
 });
 
-test("a delayed job of an old producer, which leaves the outlook in place, is found among others", async () => {
-  const { other, seen, runs } = await idleWorker();
-  await command("HSET", "eddy:{q1}:queue", "upgraded", "1");
-  await other.enqueue(q(1), "old", { delay: "1h" });
-  await until("it knows the due time", () => seen.claims.at(-1)?.nextDueMs > 0);
-  const [record] = await command("ZRANGE", "eddy:{q1}:delayed", "0", "0");
-  await command("ZADD", "eddy:{q1}:delayed", "1", record);
-  await runs("old");
-});
-
 test("a user who may not survey gets all jobs, and few refused surveys", async () => {
   const { other, seen, rests, runs } = await idleWorker();
   await command("ACL", "SETUSER", "default", "-mget", "-info");

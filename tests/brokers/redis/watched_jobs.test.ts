@@ -135,7 +135,8 @@ test("a script that has its result ends without closing its broker", async () =>
   const script = `
     import { RedisTcpBroker } from "./adapters/redis/tcp/mod.ts";
     import { bunPlatform } from "./runtimes/platform/bun.ts";
-    import { Producer, queue } from "./src/mod.ts";
+    import { queue } from "./src/mod.ts";
+    import { Producer } from "./tests/support/parts.ts";
     const broker = new RedisTcpBroker({ url: process.env.URL, onWarning() {} });
     const producer = new Producer({ broker, platform: bunPlatform() });
     const { id } = await producer.enqueue(queue("script"), null);
