@@ -5,7 +5,7 @@
  */
 
 import { createJobs, type HandledQueue } from "../../../runtimes/app/mod.ts";
-import { serveHttp } from "../../../runtimes/node/mod.ts";
+import { serveHttp } from "../../../runtimes/node/http_server.ts";
 import { chatResponse } from "../../../src/integrations/ai/mod.ts";
 import { beginChat, refuseStranger } from "../../../templates/workers-chat/visitor.ts";
 
