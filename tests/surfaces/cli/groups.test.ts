@@ -41,6 +41,14 @@ test("groups shows and cancels them", async () => {
   });
 });
 
+test("a group's id may be a text that a URL would drop", async () => {
+  await using folder = await scratch();
+  const { queue, address } = await open(folder.file("jobs.sqlite"));
+  await put(queue, ...group(queue, "..", 1));
+  const { out } = await eddy(["groups", "parts", "..", "--cancel", "--broker", address]);
+  expect(out).toBe("Cancelled group ..\n");
+});
+
 test("move completes nested groups whose members end at both brokers", async () => {
   await using folder = await scratch();
   const from = await open(folder.file("old.sqlite"));

@@ -118,6 +118,11 @@ test("a job that waits for a signal is waiting, and has no attempts", () => {
   expect(rows.slice(1, 3)).toEqual([["state", "waiting"], ["attempts"]]);
 });
 
+test("a plain job with stored steps shows them", () => {
+  const job = { id: "a", state: "dead", attempts: 1, headers: {}, steps: { measure: 7 }, enqueuedAt: 0 };
+  expect(rowsOf(job as unknown as JobDetails, 5, 0)).toContainEqual(["steps", "measure: 7"]);
+});
+
 test("finished jobs can be listed and deleted", async () => {
   await run("enqueue", "notes", "1", "--id", "note", "--any-queue");
   await run("drain", "notes.ts");

@@ -135,7 +135,7 @@ test.each(["process", "workerd", "broker"] as const)(
   async (kind) => {
     const { run, ok, fails, shows } = commands(() => (kind === "broker" ? broker : `--url=${urls[kind]}`));
     await ok("enqueue", "flows", "1", "--id", kind);
-    const [line, child = ""] = await shows(/^(\S+) +waiting, .+/, "peek", "clicks", "--state=delayed");
+    const [line, child = ""] = await shows(/^(\S+) +run waiting, .+/, "peek", "clicks", "--state=delayed");
     expect(line).toEndWith(`parent job ${kind} of flows, waits for signal "a click"`);
     expect(await ok("job", "flows", kind)).toContain(`waits for child "ask" (job ${child} of clicks)\n`);
     expect(await ok("job", "clicks", child)).toContain(`parent    job ${kind} of flows\n`);
