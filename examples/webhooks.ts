@@ -1,10 +1,6 @@
 /**
  * A worker that delivers webhooks. It posts each job's body to a URL, with a signature that the receiver can
- * check.
- *
- * ```sh
- * EDDY_WEBHOOK_URL=https://example.com/hook EDDY_WEBHOOK_SECRET=… npm run worker -- examples/webhooks.ts
- * ```
+ * check. `webhooks_worker.ts` runs it.
  *
  * @module
  */
@@ -15,7 +11,6 @@ import {
   type Jobs,
   PermanentError,
   queue,
-  type WorkerDefinition,
 } from "../runtimes/app/mod.ts";
 
 /** The queue of payloads. A job's header `event` has the name of the event. */
@@ -109,21 +104,4 @@ export function signer(secret: string): (body: Uint8Array<ArrayBuffer>) => Promi
     const mac = new Uint8Array(await crypto.subtle.sign("HMAC", await key, body));
     return `sha256=${Array.from(mac, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
   };
-}
-
-/**
- * Creates the worker from `EDDY_WEBHOOK_URL` and `EDDY_WEBHOOK_SECRET`.
- *
- * @throws {TypeError} when one of them is not set.
- */
-export default function fromEnvironment(env: Readonly<Record<string, string | undefined>>): WorkerDefinition {
-  const setting = (name: string): string => {
-    const value = env[name];
-    if (value === undefined || value === "") throw new TypeError(`Missing ${name} in the environment`);
-    return value;
-  };
-  return deliverWebhooks({
-    url: setting("EDDY_WEBHOOK_URL"),
-    secret: setting("EDDY_WEBHOOK_SECRET"),
-  }).worker();
 }

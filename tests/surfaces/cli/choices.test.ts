@@ -80,7 +80,6 @@ describe("the broker", () => {
   choices.push(["Postgres", database, {}, { kind: "postgres", url: database }]);
   const nats = (login: NatsLogin): BrokerSpec => ({
     kind: "nats",
-    url: "wss://n.example",
     urls: ["wss://n.example"],
     login,
   });
@@ -92,7 +91,6 @@ describe("the broker", () => {
       {},
       {
         kind: "nats",
-        url: "wss://a.example",
         urls: ["wss://a.example", "wss://b.example:1/a,b"],
         replicas: 3,
         login: {},

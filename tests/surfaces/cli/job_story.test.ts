@@ -19,9 +19,9 @@ const open = (version, broker, work) => {
   const jobs = version.createJobs({ broker, queues: [work], log() {} });
   return { jobs, [Symbol.asyncDispose]: () => jobs.close() };
 };
-const drainUntil = (jobs, work, id, isReached) =>
+const drainUntil = (jobs, work, id, isReached, budget = { maxWait: 0 }) =>
   eventually(
-    () => jobs.drain({ budget: { maxWait: 0 } }).then(() => jobs.find(work, id)),
+    () => jobs.drain({ budget }).then(() => jobs.find(work, id)),
     (job) => job && isReached(job),
   );
 
@@ -52,7 +52,8 @@ describe.each(["today", ...sized(["87c04888"], ["87c04888", "23faddf0", "db39041
           await app.jobs.signal(work, "a", `${name}-signal`, value);
           await app.jobs.send(work, "a", `${name}-message`, value);
         }
-        await drainUntil(app.jobs, work, "a", ({ state }) => state === "done");
+        const budget = release ? { maxWaitMs: 0 } : undefined;
+        await drainUntil(app.jobs, work, "a", ({ state }) => state === "done", budget);
       }
 
       const { out } = await eddy(["job", "orders", "a", "--broker", broker], { cwd: folder.path });

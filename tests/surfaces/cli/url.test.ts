@@ -157,7 +157,7 @@ test.each(["process", "workerd", "broker"] as const)(
     const send = ["send", "chats", kind];
     expect(await fails(...send, "a/line")).toContain("start or keep");
     expect(await fails(...send, "other", "--start=1", ...known)).toContain("string");
-    expect(await fails("send", "clicks", kind, "a", ...known)).toContain("plain handler");
+    expect(await fails("send", "reports", kind, "a", ...known)).toContain("plain handler");
     expect((await run(...send, "a", "--start=1", "--keep=1h")).code).toBe(2);
     expect(await ok(...send, "a/line", "1", "--keep=1h", "--id=one")).toStartWith(`Kept a/line for ${kind}`);
     expect(await ok(...send, "other", '{"n":1}', '--start="hi"')).toBe(`Started ${kind} with other\n`);

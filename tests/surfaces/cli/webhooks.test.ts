@@ -22,7 +22,7 @@ test("every example payload is enqueued by the script and delivered by the worke
   expect(count).toBeGreaterThan(300);
 
   const env = { EDDY_WEBHOOK_URL: sink.url, EDDY_WEBHOOK_SECRET: SECRET };
-  const drained = await eddy(["drain", join(ROOT, "examples/webhooks.ts")], { cwd: folder.path, env });
+  const drained = await eddy(["drain", join(ROOT, "examples/webhooks_worker.ts")], { cwd: folder.path, env });
   expect(drained.code).toBe(0);
   expect(drained.out).toMatch(
     new RegExp(`^Ran ${count} jobs in \\d+ ms with ${count} requests: ${count} done\\. `),
@@ -34,7 +34,7 @@ test("every example payload is enqueued by the script and delivered by the worke
 
 test("without its settings, the worker says which ones are missing", async () => {
   await using folder = await scratch();
-  const file = join(ROOT, "examples/webhooks.ts");
+  const file = join(ROOT, "examples/webhooks_worker.ts");
   const { code, err } = await eddy(["worker", file], {
     cwd: folder.path,
     env: { EDDY_WEBHOOK_SECRET: SECRET },
