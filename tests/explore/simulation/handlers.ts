@@ -10,6 +10,7 @@ import type { Job } from "../../../src/define/job.ts";
 import { type QueueHandler, queue } from "../../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { JobCancelledError, PermanentError } from "../../../src/errors.ts";
+import type { ActiveJob } from "../../../src/worker/active_job.ts";
 import type { LoopWatch } from "./loop_watch.ts";
 import type { Machine } from "./machine.ts";
 import type { Behaviour, FollowPlan, JobPlan, QueuePlan } from "./plan.ts";
@@ -283,6 +284,8 @@ async function saves(
     if (save % 2 === 0) job.progress(save);
     else job.write(`part ${save}`);
     if (save % 3 === 0) job.note(`note ${save}`);
+    // Saves at once, as a run does. Most jobs would otherwise end before their first save is due.
+    (job as ActiveJob).save(0, false);
     await sleep(machine, does.ms);
     if (!machine.alive) return never();
   }
