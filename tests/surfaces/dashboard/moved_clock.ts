@@ -23,7 +23,16 @@ export async function serveInThePast(queues: HandledQueue[], agoMs: number) {
   const definition = defineWorker({ queues });
   const log = () => {};
   const worker = await startWorker(definition, { broker, platform, log });
-  const app = createApp({ definition, broker, platform, worker, log, dashboard, token: TOKEN });
+  const app = createApp({
+    definition,
+    broker,
+    platform,
+    worker,
+    log,
+    dashboard,
+    requireToken: true,
+    token: TOKEN,
+  });
   const server = Bun.serve({ port: 0, hostname: "127.0.0.1", fetch: app.fetch });
   return {
     url: `${server.url}dashboard/`,
