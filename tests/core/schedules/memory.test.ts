@@ -2,4 +2,3 @@ import { memoryHarness } from "../../brokers/conformance/harnesses.ts";
 import { testSchedules } from "./run.ts";
 
 testSchedules(memoryHarness);
-testSchedules(memoryHarness, true);

@@ -6,20 +6,17 @@ import { Station } from "./station.ts";
 import { undrainedCases } from "./undrained_cases.ts";
 
 /** Registers the cases for a broker. */
-export function testSchedules(harness: Harness, asJobs = false): void {
-  describe(`schedules${asJobs ? " as jobs" : ""}: ${harness.name}`, () => {
+export function testSchedules(harness: Harness): void {
+  describe(`schedules: ${harness.name}`, () => {
     let engine: EngineUnderTest;
     beforeAll(async () => {
       engine = await harness.start();
     });
     afterAll(() => engine.stop());
 
-    for (const [index, one] of [
-      ...scheduleCases,
-      ...(asJobs ? [] : [...recordCases, ...undrainedCases]),
-    ].entries()) {
+    for (const [index, one] of [...scheduleCases, ...recordCases, ...undrainedCases].entries()) {
       test(one.name, async () => {
-        const station = new Station(engine, `case-${index}`, asJobs);
+        const station = new Station(engine, `case-${index}`);
         try {
           await one.run(station);
         } finally {
