@@ -1,6 +1,6 @@
 /** Runs an app's file on Bun or under Cloudflare's limits, with a service and a distant broker. */
 
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { appOf } from "../../../bench/edge/bundle.ts";
 import type { QueueCounts } from "../../../src/producer/queue_control.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
