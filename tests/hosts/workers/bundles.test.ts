@@ -155,8 +155,8 @@ const EXAMPLES: readonly Expected[] = [
   {
     name: "a Worker with Redis that serves no HTTP",
     config: () => configFor("tests/hosts/workers/cron_only_worker.ts"),
-    // `jobs.cron` uses the API's check of tokens.
-    rooms: [...CORE, ...REDIS, "runtimes/app", "adapters/sqlite", "src/http", "tests/hosts"],
+    // `jobs.cron` uses the API's check of tokens, and that Hono's comparison.
+    rooms: [...CORE, ...HTTP, ...REDIS, "runtimes/app", "adapters/sqlite", "tests/hosts"],
   },
   {
     name: "a Worker with Cloudflare Queues",
@@ -198,8 +198,8 @@ const TEMPLATES: readonly Expected[] = [
     name: "the template workers without its dashboard and HTTP API",
     config: () =>
       variant("bare", (source) => source.replace("createDashboard(jobs)", "() => new Response()")),
-    // `jobs.cron` uses the API's check of tokens.
-    rooms: [...ON_OBJECTS, "src/http"],
+    // `jobs.cron` uses the API's check of tokens, and that Hono's comparison.
+    rooms: [...ON_OBJECTS, ...HTTP],
   },
   {
     name: "the template workers with the dashboard's files in its script",
