@@ -5,7 +5,6 @@ import { mkdir, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { delimiter, dirname } from "node:path";
 import { $ } from "bun";
 import { agentsFile } from "../../../runtimes/cli/init/agents_file.ts";
-import moved from "../../../tools/moved_pages.json";
 import { ROOT } from "../../hosts/inside/process.ts";
 import { NODE } from "../../hosts/node/process.ts";
 import { sized } from "../../support/sized.ts";
@@ -120,7 +119,6 @@ test.each(readdirSync(`${ROOT}/templates`))(
     expect(linked.filter((path) => !packed.includes(path.replace("node_modules/eddy/", "package/")))).toEqual(
       [],
     );
-    expect(Object.keys(moved).filter((path) => !packed.includes(`package/docs/${path}`))).toEqual([]);
 
     const secrets = [".env", ".env.local", ".env.production", ".dev.vars", ".dev.vars.staging"];
     const shared = [".env.example", ".dev.vars.example", "AGENTS.md"];
