@@ -184,6 +184,8 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   visibilityTimeout: "lease",
   maxMs: "maxTime",
   jobId: "id",
+  renew: "timeout",
+  worker: "queues",
   run: "worker",
   start: "worker",
   list: "stats",
