@@ -21,6 +21,7 @@ export function importMeta({ template }: Babel): object {
     url: require("node:url").pathToFileURL(module.filename).href,
     filename: module.filename,
     dirname: module.path,
+    resolve: jitiESMResolve,
   })`);
   return {
     visitor: {

@@ -17,6 +17,12 @@ const APP = {
   "src/welcome.tsx": "export const welcome = (name: string) => <b>Hello {name}</b>;",
   "src/late.ts": 'export const mailer = async () => (await import("./mailer")).name;',
   "src/mailer.ts": 'export const name = "mailer";',
+  "src/db.ts": 'export let db;\nexport const connect = () => (db = "open");',
+  "src/slow.ts":
+    'await import("./mailer");\nawait new Promise((done) => setTimeout(done));\nexport const n = 1;',
+  "src/uses_slow.ts": 'import { n } from "./slow";\nexport const m = n + 1;',
+  "src/broken.ts": 'throw new Error("No key");\nexport {};',
+  "src/old.cjs": 'Object.assign(module.exports, { name: "old" });',
   "src/prices.json": '{ "pro": 9 }',
 };
 
@@ -53,6 +59,20 @@ test.each([
     "await mailer()",
     "mailer",
   ],
+  ["an export that changes", 'import { connect, db } from "./src/db.ts";', "(db || connect(), db)", "open"],
+  [
+    "imports at the same time",
+    'const all = () => Promise.all([import("./src/slow"), import("./src/slow.ts"), import("./src/uses_slow")]);',
+    "(await all()).map(({ n, m }) => n ?? m)",
+    "1,1,2",
+  ],
+  [
+    "an import that has failed before",
+    'const load = () => import("./src/broken").catch(({ message }) => message);',
+    "[await load(), await load()]",
+    "No key,No key",
+  ],
+  ["a CommonJS name that Node does not find", 'import { name } from "./src/old.cjs";', "name", "old"],
   ["import.meta.main", "", "import.meta.main", "false"],
   ["all of import.meta", "const { url } = import.meta;", 'url.split("/").pop()', "worker.ts"],
 ])("%s", async (_, imports, value, printed) => {
