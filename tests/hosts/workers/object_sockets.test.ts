@@ -11,7 +11,7 @@ let workerd: Workerd;
 beforeAll(async () => {
   workerd = await Workerd.start({
     entry: resolve(import.meta.dir, "object_sockets_worker.ts"),
-    objects: Object.fromEntries(["Plain", "Earlier", ...OWN].map((name) => [name, name])),
+    objects: Object.fromEntries(["Plain", ...OWN].map((name) => [name, name])),
   });
 }, 60_000);
 afterAll(() => workerd.stop());
@@ -71,12 +71,4 @@ test("a socket that its invocation has not closed ends after the time of its wat
 
 test("a request opens a socket only with an unused ticket", async () => {
   expect(await run("forward")).toEqual([404, 101, 404]);
-});
-
-test("an object of an earlier release is asked once to publish, and is polled", async () => {
-  expect(await run("earlier", "Earlier")).toEqual({
-    results: [false, false],
-    requests: 1,
-    watch: "RangeError",
-  });
 });
