@@ -173,8 +173,16 @@ test.each(sized([0], [0, 1, 2]))(
 
 test("the doctor names a node that is offline", async () => {
   await using own = new AsyncDisposableStack();
-  const { nodes, urls } = own.adopt(await NatsCluster.start(), (one) => one.stop());
+  const cluster = own.adopt(await NatsCluster.start(), (one) => one.stop());
+  const { nodes, urls } = cluster;
   await appAt(own, urls[0]).enqueue(queue("mails"), 1);
+  // The next leaders have then never heard from that node.
+  for (const stream of ["EDDY_JOBS_mails", "EDDY_DEAD_mails"]) {
+    while ((await cluster.leaderOf(stream)) !== nodes[2]) {
+      await cluster.settled(stream);
+      await ask(urls[0], `STREAM.LEADER.STEPDOWN.${stream}`);
+    }
+  }
   await nodes[2].kill();
   const finding = await eventually(
     () => durability({ url: urls[0] }).catch(() => undefined),
