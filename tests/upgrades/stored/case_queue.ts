@@ -47,7 +47,7 @@ export const SETTINGS: Eddy.QueueSettings = {
 
 export class CaseQueue {
   readonly version: Version;
-  readonly deps: Eddy.ProducerDeps;
+  readonly deps: { broker: Eddy.Broker; platform: Eddy.Platform };
   readonly definition: Eddy.QueueDefinition;
   readonly producer: Eddy.Producer;
 
