@@ -5,7 +5,7 @@ import { isInSlice, sized } from "../../support/sized.ts";
 import { MUTANTS } from "./list.ts";
 
 const NAMES = sized(
-  ["lease-margin", "redis-sends-once", "http-whole-token"],
+  ["lease-margin", "redis-sends-once", "http-token-needed"],
   MUTANTS.map(({ name }) => name).filter((_, index) => isInSlice(index)),
 );
 

@@ -111,7 +111,7 @@ describe("a queue's life", () => {
   test("a TypeError in the worker's own code is shown with its stack", async () => {
     const file = join(folder, "broken.ts");
     const reading = "const nothing: any = undefined;\n";
-    const inUse = `${reading}export default { kind: "eddy-worker", get queues() { return nothing.x; } };`;
+    const inUse = `${reading}export const jobs = { kind: "eddy-jobs", worker: () => ({ get queues() { return nothing.x; } }), brokerOption() {}, partitionsOption() {}, close() {} };`;
     for (const [source, says] of [
       [
         `${reading}nothing.x;`,
@@ -416,7 +416,7 @@ describe("help texts and permissions", () => {
 
   test("a variable that a worker reads without permission is named", async () => {
     const file = join(folder, "curious.ts");
-    writeFileSync(file, "export default (env) => { throw new Error(String(env.EDDY_CURIOUS)); };");
+    writeFileSync(file, "throw new Error(String(process.env.EDDY_CURIOUS));");
     const deno = [DENO, "run", "--no-prompt", "--allow-read=.", "--allow-env=EDDY_BROKER*"];
     const args = ["runtimes/deno/main.ts", "worker", relative(ROOT, file), "--broker", "memory:"];
     await using command = new RunningCommand([...deno, ...args], { cwd: ROOT, env: { NO_COLOR: "1" } });
