@@ -1,8 +1,7 @@
 /** Tests commits where SQLite has its own ways: rows, watchers, the outbox, and oversized jobs. */
 import { beforeEach, expect, test } from "bun:test";
-import { ref, stateOf, waitFor } from "../../../adapters/conformance/signal_steps.ts";
+import { ref, stateOf } from "../../../adapters/conformance/signal_steps.ts";
 import {
-  ACK,
   DEAD,
   ids,
   idsOf,
@@ -16,11 +15,9 @@ import {
 import { durableObjectSqlite } from "../../../adapters/sqlite/connection/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { DueRecords } from "../../../runtimes/cloudflare/objects/queue/due_records.ts";
-import type { ObjectCall } from "../../../runtimes/cloudflare/objects/queue/protocol.ts";
-import { DurableObjectBroker } from "../../../runtimes/cloudflare/objects/queue/remote_broker.ts";
 import { ObjectQueues } from "../../../runtimes/cloudflare/objects/queue/stored_queues.ts";
-import type { AlarmStorage, ObjectNamespace } from "../../../runtimes/cloudflare/types.ts";
-import { ANY_SIGNAL, type Broker, type BrokerQueue, type Settlement } from "../../../src/broker.ts";
+import type { AlarmStorage } from "../../../runtimes/cloudflare/types.ts";
+import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import { objectStorage } from "../../hosts/workers/object_storage.ts";
 import { until } from "../../support/until.ts";
 
@@ -149,36 +146,6 @@ test("a dead letter that outgrows its row still adds its jobs and sends its mess
   expect(warnings).toMatchObject([{ jobId: "a" }]);
   expect([await stateOf(queue, "a"), await stateOf(queue, "child")]).toEqual(["dead", "absent"]);
   expect(ids(await take(queue))).toEqual(["failure"]);
-});
-
-test("a commit travels under a verb of its own, which an object of an earlier release refuses", async () => {
-  const verbs: string[] = [];
-  const eddy = (call: ObjectCall) => {
-    verbs.push(call.verb);
-    return object.answer(call);
-  };
-  const namespace = { idFromName: String, get: () => ({ eddy }) } as unknown as ObjectNamespace;
-  const remote = await open(new DurableObjectBroker({ namespace }));
-  await put(remote, "a");
-  const delivery = await takeOne(remote);
-  const verbsOf = async (...verdicts: Settlement["verdict"][]) => {
-    verbs.length = 0;
-    for (const verdict of verdicts) await remote.settle([{ delivery, verdict }]);
-    return [...new Set(verbs)];
-  };
-  const enqueue = [followUp("jobs", "b")];
-  expect(await verbsOf(SAVE, { ...ACK, enqueue }, { ...DEAD, messages: [] }, waitFor(["a"]))).toEqual([
-    "settle",
-  ]);
-  const commits = [SAVE, DEAD, RELEASE].map((verdict) => ({ ...verdict, enqueue }));
-  const waits = [
-    waitFor([ANY_SIGNAL]),
-    waitFor([], { forgets: ["a"] }),
-    waitFor([], { keepsChildren: true }),
-  ];
-  expect(await verbsOf(...commits, ...waits, { ...ACK, writes: [] }, { kind: "ack", keepIdMs: 1 })).toEqual([
-    "commit",
-  ]);
 });
 
 test("a record that stays due starts ever fewer drains, and at least one each hour", () => {

@@ -310,10 +310,10 @@ describe("job.retry and job.deadLetter", () => {
   });
 
   test("retry: an invalid delay throws, so the handler fails", async () => {
-    for (const delayMs of [-Infinity, 1.5, Number.NaN, "5" as unknown as number]) {
+    for (const delayMs of [-Infinity, Infinity, Number.NaN, "5" as unknown as number]) {
       const { dead } = await run((job) => job.retry({ delay: delayMs }), { maxAttempts: 1 });
-      expect(dead[0]).toContain("RangeError: Cannot retry job");
-      expect(dead[0]).toContain("give whole milliseconds from 0 on");
+      expect(dead[0]).toContain("InvalidOptionError: Invalid delay");
+      expect(dead[0]).toContain("to retry job job0: expected ");
     }
   });
 

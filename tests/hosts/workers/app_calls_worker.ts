@@ -117,7 +117,7 @@ async function route(request: Request, env: Env): Promise<unknown> {
       return await many();
     case "closing": {
       const slow = observed.result(target, "missing", { timeout: 200 }).catch((error) => error.name);
-      const failing = observed.enqueue(target, 0, { delay: 1.5 }).catch((error) => error.name);
+      const failing = observed.enqueue(target, 0, { delay: "soon" }).catch((error) => error.name);
       await observed.enqueue(target, 0);
       const meanwhile = brokers.map(({ isClosed }) => isClosed);
       const errors = await Promise.all([slow, failing]);
