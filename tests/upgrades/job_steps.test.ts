@@ -27,7 +27,11 @@ const BROKERS = {
 const cleanup = new DisposableStack();
 let release: typeof import("../../runtimes/app/mod.ts");
 beforeAll(async () => {
-  release = await import(join(cleanup.use(unpack("8689419b")).root, "runtimes/app/mod.ts"));
+  const { root } = cleanup.use(unpack("8689419b"));
+  // The build writes this file, so git does not have it.
+  const assets = "src/http/dashboard/assets.ts";
+  await Bun.write(join(root, assets), Bun.file(join(ROOT, assets)));
+  release = await import(join(root, "runtimes/app/mod.ts"));
 });
 afterAll(() => cleanup.dispose());
 
