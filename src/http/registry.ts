@@ -38,7 +38,7 @@ export class QueueRegistry {
   readonly #isShortLived: boolean;
   readonly #searches: SearchCache;
   #searching: Promise<QueueSearch> | undefined;
-  /** True for a command that calls the routes in its own process. No proxy or platform cuts its requests off. */
+  /** True for a command that calls the routes in its own process, where no proxy ends a long request. */
   readonly callerCanWait: boolean = false;
   /** Why the worker beside the app has ended. */
   workerError: string | undefined;

@@ -1,5 +1,5 @@
 /**
- * What a run needs besides its job: its pages and its children.
+ * Handles the parts of a run that move with its job: its journal's pages and its children.
  *
  * @module
  */

@@ -188,7 +188,7 @@ export class Adoption {
     });
   }
 
-  /** True for a job whose id this release would have kept. Other programs' messages have no header of Eddy's. */
+  /** True for a stored job whose id needs a record. Other programs' messages have no header of Eddy's. */
   #lacksWindow(envelope: Envelope): boolean {
     const { id, request, enqueuedAt, unique, headers } = envelope;
     if (this.#progress === undefined || id === undefined || (request ?? enqueuedAt) === undefined)

@@ -3,8 +3,8 @@
  *
  * - A run's place is its sort key, made from its time and id. The newest run sorts first.
  * - Its entry, `list:all:PLACE`, holds the fields that the list shows.
- * - A facet is one value to filter by: a state, key or tag, or work that was not undone. The run has an empty record for each of its
- *   facets, `list:FACET:PLACE`. These records are its pointers.
+ * - A facet is one value to filter by: a state, key or tag, or work that was not undone. The run has an
+ *   empty record for each of its facets, `list:FACET:PLACE`. These records are its pointers.
  * - The pointers in `RUN_ENDS_PREFIX` list the runs that are done or cancelled, oldest first.
  *
  * A reader scans a range of pointers, and then reads their entries. It ignores pointers that do not match.
