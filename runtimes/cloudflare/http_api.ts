@@ -5,7 +5,7 @@
  */
 
 import type { Hono } from "hono";
-import { getPath } from "hono/utils/url";
+import { getPathNoStrict } from "hono/utils/url";
 import type { Broker } from "../../src/broker.ts";
 import type { Finding } from "../../src/diagnostics.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
@@ -68,7 +68,7 @@ export function httpApi(
       let isReady = false;
       const response = await createInvocationApp(appOptions, shared, () => (isReady = true)).fetch(request);
       if (mayHaveChanged(request, response))
-        changed(ONE_QUEUE.exec(getPath(request))?.[1]?.replace(/%3a/gi, ":"), isReady);
+        changed(ONE_QUEUE.exec(getPathNoStrict(request))?.[1]?.replace(/%3a/gi, ":"), isReady);
       return response;
     };
     try {
@@ -93,7 +93,7 @@ export function httpApi(
 
 function isHealthCheck(request: Request): boolean {
   // The router decodes paths. Their other spellings must not get past the cache.
-  return ["GET", "HEAD"].includes(request.method) && getPath(request) === "/health";
+  return ["GET", "HEAD"].includes(request.method) && getPathNoStrict(request) === "/health";
 }
 
 /** A request that failed half-way may have enqueued its first lines, and a batch its jobs with free ids. */

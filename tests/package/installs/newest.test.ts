@@ -1,7 +1,6 @@
 // needs: registry, history, postgres, redis, nats, rabbitmq, release
 /** Runs some of Eddy's tests on the newest published runtimes and peers, which users have before we pin them. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import deno from "../../../deno.json" with { type: "json" };
 import manifest from "../../../package.json" with { type: "json" };
 import { scratch } from "../../surfaces/cli/process.ts";
 import { checkoutWith } from "./checkout_with.ts";
@@ -41,9 +40,10 @@ const run = (command) =>
   sh(`PATH="$PWD/node_modules/.bin:$PATH"; ${command}`, folder.path, { TEST_RELEASE: "" });
 
 beforeAll(async () => {
-  // As a peer of its server for Node, Hono would get a major that the checkout's deno.json does not allow.
-  const hono = deno.imports.hono.replace("npm:", "");
-  await checkoutWith([...PACKAGES.map((name) => `${name}@latest`), hono], folder.path);
+  await checkoutWith(
+    [...PACKAGES, "hono"].map((name) => `${name}@latest`),
+    folder.path,
+  );
   await run("git init");
   for (const name of [...PACKAGES, "workerd"]) console.log(`Using ${name} ${await versionOf(name)}`);
 });

@@ -10,7 +10,7 @@ import { cleanEnv, ROOT } from "../../hosts/inside/process.ts";
 
 /**
  * Hono is among them, because TypeScript refuses to mount the app of one copy in that of another. Only its
- * first major is, because the old versions of `@hono/node-server` allow no other. `tests/package/bundlers` has Hono 5.
+ * first major is, because the old versions of `@hono/node-server` allow no other. All other tests have Hono 5.
  */
 const RANGES = { ...manifest.peerDependencies, hono: manifest.dependencies.hono.split(" || ")[0]! };
 
