@@ -10,13 +10,13 @@ import { PROJECT_BUN, runOnProjectBun } from "./project_bun.ts";
 
 const runtime = "Bun" in globalThis ? "bun" : "Deno" in globalThis ? "deno" : "node";
 
-// Node has to run the user's worker.ts.
-const isTooOld = runtime === "node" && !process.features.typescript;
+// An older Node may be unable to load the program, so this cannot wait for the app's own check.
+const isTooOld = runtime === "node" && Number.parseInt(process.versions.node, 10) < 26;
 
 if (isTooOld && existsSync(PROJECT_BUN)) {
   process.exitCode = await runOnProjectBun();
 } else if (isTooOld) {
-  process.stderr.write(`Eddy needs Node 22.18 or later, Bun or Deno. This is Node ${process.versions.node}.
+  process.stderr.write(`Eddy needs Node 26 or later, Bun or Deno. This is Node ${process.versions.node}.
 For a newer Node in this folder alone, run \`npm install node\`. Then run the command from a script in package.json.
 `);
   process.exitCode = 1;

@@ -1,5 +1,5 @@
 /**
- * Hands the command over to the Bun that a project has installed, for a Node that cannot run TypeScript.
+ * Hands the command over to the Bun that a project has installed, if Node is too old.
  *
  * @module
  */

@@ -18,7 +18,7 @@ jobs:
         shard: [1, 2, 3, 4]
     container:
       # The tests unpack their servers from several Debian releases, which Ubuntu's apt does not know.
-      image: node:24-bookworm
+      image: node:26-bookworm
       # --init reaps the processes that tests kill. The last two options let a test mount a disk and fill it.
       options: --init --shm-size 2g --cap-add SYS_ADMIN --security-opt apparmor=unconfined
     steps:

@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 45
     container:
       # The tests unpack their servers from several Debian releases, which Ubuntu's apt does not know.
-      image: node:24-bookworm
+      image: node:26-bookworm
       # --init reaps the processes that tests kill.
       options: --init
     steps:

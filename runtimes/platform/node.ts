@@ -6,8 +6,11 @@
 import type { Platform } from "../../src/platform.ts";
 import { processPlatform } from "./process.ts";
 
+/** The oldest supported major version. */
+export const OLDEST_NODE: number = 26;
+
 /**
- * Creates the Platform for a Node process (version 22 or later).
+ * Creates the Platform for a Node process.
  *
  * The first SIGTERM or SIGINT calls the functions given to `onStop`. A second one ends the process at once.
  * While no function is registered, the signals have their default effect.

@@ -3,7 +3,6 @@ import { expect, test } from "bun:test";
 import jsr from "../../deno.json" with { type: "json" };
 import manifest from "../../package.json" with { type: "json" };
 import { DENO, denoEnv, ROOT } from "../hosts/deno/process.ts";
-import { NODE } from "../hosts/node/process.ts";
 import { copyCheckout } from "../support/checkout_copy.ts";
 import { scratch } from "../surfaces/cli/process.ts";
 
@@ -63,16 +62,4 @@ test("the package passes the checks of JSR, under a scoped name", async () => {
   // The command line imports the user's worker by its path.
   const warnings = output.match(/^(warning|error).*\n.*/gm) ?? [];
   expect(warnings).toEqual([expect.stringContaining("runtimes/cli/process/load_worker.ts")]);
-});
-
-test("an old Node is reported with the version that Eddy needs", async () => {
-  const child = Bun.spawn([NODE, "--no-strip-types", "runtimes/main.js", "stats"], {
-    // A folder without a Bun to take over.
-    cwd: `${ROOT}/dist`,
-    stdio: ["ignore", "pipe", "pipe"],
-  });
-  expect(await new Response(child.stderr).text()).toMatch(
-    /^Eddy needs Node 22\.18 or later, Bun or Deno\. This is Node .+\n.+`npm install node`/,
-  );
-  expect(await child.exited).toBe(1);
 });

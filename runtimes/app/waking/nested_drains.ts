@@ -18,16 +18,13 @@ interface RunningDrain {
   poll?: () => void;
 }
 
-/** An `AsyncLocalStorage` slows down all promises on Node 22, until it is disabled. */
-type DrainContext = AsyncContext & { disable?(): void };
-
-const NO_CONTEXT: DrainContext = { run: (_, run) => run(), getStore: () => undefined };
+const NO_CONTEXT: AsyncContext = { run: (_, run) => run(), getStore: () => undefined };
 
 export class NestedDrains {
-  readonly #context: DrainContext;
+  readonly #context: AsyncContext;
   readonly #running = new Set<RunningDrain>();
 
-  constructor(context: DrainContext = NO_CONTEXT) {
+  constructor(context: AsyncContext = NO_CONTEXT) {
     this.#context = context;
   }
 
@@ -73,7 +70,6 @@ export class NestedDrains {
         });
       } finally {
         this.#running.delete(own);
-        if (this.#running.size === 0) this.#context.disable?.();
       }
     };
   }

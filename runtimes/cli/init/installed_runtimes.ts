@@ -7,11 +7,11 @@ import { execFile } from "node:child_process";
 import { delimiter } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
+import { OLDEST_NODE } from "../../platform/node.ts";
 
 /** Arguments that print something of a runtime that can run a worker, and otherwise `undefined`. */
 const PROBES = {
-  // Node has to run the user's worker.ts.
-  node: ["-p", "process.features.typescript || undefined"],
+  node: ["-p", `parseInt(process.versions.node) >= ${OLDEST_NODE} || undefined`],
   bun: ["--version"],
   deno: ["--version"],
 } as const;

@@ -28,5 +28,4 @@ export function newAsyncContext(): Storage | undefined {
   return hooks && new hooks.AsyncLocalStorage();
 }
 
-/** Shared, because each instance that is in use slows down promises on Node 22. */
 export const asyncContext: AsyncContext | undefined = /* @__PURE__ */ newAsyncContext();

@@ -98,7 +98,9 @@ describe.each(Object.entries(HOSTS))("on %s", (_, deployAs) => {
     expect((await preview.cron({ secret: token })(request("/"))).status).toBe(503);
     const refused = await api(request("/v1/drain", "POST"));
     expect([refused.status, await refused.json()]).toMatchObject([503, { code: "not-configured" }]);
+    expect((await api(request("/v1/drain/", "POST"))).status).toBe(503);
     expect((await api(request("/health"))).status).toBe(200);
+    expect((await api(request("/health/"))).status).toBe(200);
     expect(await preview.find(numbers, id)).toMatchObject({ state: "ready" });
     expect(await listed()).toContain("nightly");
 

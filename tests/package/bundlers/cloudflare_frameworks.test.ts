@@ -18,7 +18,7 @@ const SHARED = [
     (name) => `${name}@${manifest.devDependencies[name]}`,
   ),
   "typescript@6.0.3",
-  "@types/node@24.19.5",
+  "@types/node@26.6.13",
 ];
 const tsconfig = (options: object, more = {}) =>
   JSON.stringify({ compilerOptions: { strict: true, skipLibCheck: true, ...options }, ...more });

@@ -41,9 +41,7 @@ test("Bun packs Eddy on a machine without npm", async () => {
 test("no runtime is installed: the message asks for a template", async () => {
   expect(await initWith({})).toMatchObject({
     code: 2,
-    err: expect.stringMatching(
-      /^Missing --template: this machine has no Bun, Deno, or Node 22\.18 or later\n/,
-    ),
+    err: expect.stringMatching(/^Missing --template: this machine has no Bun, Deno, or Node 26 or later\n/),
   });
 });
 
@@ -53,7 +51,7 @@ test("a folder with only npm's files, as after `npm install node`, is taken with
   await Bun.write(folder.file("package-lock.json"), "{}");
   await Bun.write(
     folder.file("package.json"),
-    '{ "name": "mine", "scripts": { "test": "exit 1", "lint": "x" }, "dependencies": { "node": "^24.0.0" } }',
+    '{ "name": "mine", "scripts": { "test": "exit 1", "lint": "x" }, "dependencies": { "node": "^26.0.0" } }',
   );
   const init = () =>
     eddy(["init", ".", "--template", "node"], { cwd: folder.path, env: sized(ONLY_BUN, {}) });
@@ -62,7 +60,7 @@ test("a folder with only npm's files, as after `npm install node`, is taken with
   expect(await Bun.file(folder.file("package.json")).json()).toMatchObject({
     type: "module",
     scripts: { test: "node --test", lint: "x", hello: expect.any(String) },
-    dependencies: { node: "^24.0.0", eddy: expect.any(String) },
+    dependencies: { node: "^26.0.0", eddy: expect.any(String) },
   });
   expect(await init()).toMatchObject({ code: 2, err: expect.stringContaining("is not empty") });
 });
