@@ -4,7 +4,7 @@
  */
 import "../support/nats_library.ts";
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { bytes, job } from "../../adapters/conformance/steps.ts";
 import { parseLater } from "../../adapters/nats/delayed/subjects.ts";
 import {

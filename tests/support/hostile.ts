@@ -7,7 +7,7 @@
  * @module
  */
 import { expect } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const SEED = Number(process.env.HOSTILE_SEED ?? 20_261_130);
 const TIMES = Number(process.env.HOSTILE_RUNS ?? 1);

@@ -4,7 +4,7 @@
  * @module
  */
 import type { JsonSchema } from "@valibot/to-json-schema";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /** Returns values that fit the schema. */
 export function valuesOf(schema: JsonSchema): fc.Arbitrary<unknown> {

@@ -1,6 +1,6 @@
 /** Tests how ended leases are remembered. */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RememberedIds } from "../../../adapters/kit/remembered_ids.ts";
 import { NumberedIds } from "../../../src/util/numbered_ids.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Remembered } from "../../../adapters/kit/remembered.ts";
 import { Fifo } from "../../../adapters/memory/fifo.ts";
 import { Heap } from "../../../adapters/memory/heap.ts";

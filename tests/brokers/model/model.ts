@@ -5,7 +5,7 @@
  * @module
  */
 import { deepStrictEqual } from "node:assert";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import type { KeyLimit, NewJob, QueueRules } from "../../../src/broker.ts";
 import type { Engine } from "./engines.ts";

@@ -1,5 +1,5 @@
 import { test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { reloadingDatabase } from "../../hosts/workers/object_storage.ts";
 import { sized } from "../../support/sized.ts";

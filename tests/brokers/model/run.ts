@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { sized } from "../../support/sized.ts";
 import type { Engine } from "./engines.ts";
 import { compare, SCENARIOS, sequences } from "./model.ts";

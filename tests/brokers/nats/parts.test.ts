@@ -2,7 +2,7 @@
 /** Tests the parts of the NATS adapter that need no server. */
 import "../../support/nats_library.ts";
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ServerClock } from "../../../adapters/nats/connection/server_clock.ts";
 import { DelayedJobs } from "../../../adapters/nats/delayed/known_jobs.ts";
 import { laterTail, parseLater } from "../../../adapters/nats/delayed/subjects.ts";

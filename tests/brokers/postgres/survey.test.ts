@@ -1,6 +1,6 @@
 /** Tests that surveys never hide work: each is compared with plain claims, after random changes. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { claim, job } from "../../../adapters/conformance/steps.ts";
 import { createJobs, queue as defineQueue } from "../../../runtimes/app/mod.ts";
 import type { BrokerQueue, QueueRules, Verdict } from "../../../src/broker.ts";

@@ -4,7 +4,7 @@
  * options.
  */
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { bytes, job } from "../../../adapters/conformance/steps.ts";
 import {
   evictionBaseline,

@@ -1,6 +1,6 @@
 /** Tests that surveys never hide work: each is compared with plain claims, after random changes. */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { OUTLOOK_MS } from "../../../adapters/redis/scripts/delivery/survey.ts";
 import type { BrokerQueue, Delivery, NewJob, QueueRules, Verdict } from "../../../src/broker.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";

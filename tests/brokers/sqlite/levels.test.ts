@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type PerLevel, shareOut } from "../../../adapters/kit/levels.ts";
 import { shareWithin, type WaitingBytes } from "../../../adapters/sqlite/delivery/claim.ts";
 

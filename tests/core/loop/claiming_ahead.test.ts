@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 import { uneven } from "../../hosts/busy/call_figures.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 import { define, drained, type Handle } from "../../support/draining.ts";

@@ -1,6 +1,6 @@
 /** Tests the figures that a drain stores for the next one. */
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromMemo, toMemo } from "../../../src/loop/budget/memo.ts";
 import { define, drained } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";

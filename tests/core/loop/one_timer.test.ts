@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { OneTimer } from "../../../src/util/timers.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Chain, Chained } from "../../../src/util/linked_list.ts";
 
 class Named extends Chained {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { seededRandom } from "../../../runtimes/simulated.ts";
 import type { Delivery } from "../../../src/broker.ts";
 import { JobTimeoutError, PermanentError } from "../../../src/errors.ts";

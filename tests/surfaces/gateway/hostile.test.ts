@@ -3,7 +3,7 @@
  * Hostile requests to the gateway: each gets a reply or an error, and the shared connection keeps working.
  */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { BODY, body, expectNoCanary, json, nested, TOKEN, text, tried } from "../../support/hostile.ts";
 import { redisForFile } from "../../support/redis_fixture.ts";

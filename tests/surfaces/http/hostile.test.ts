@@ -3,7 +3,7 @@
  * was sent.
  */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Broker } from "../../../src/broker.ts";
 import { BODY, body, expectClean, expectNoCanary, json, TOKEN, text, tried } from "../../support/hostile.ts";
 import { definitionOf, memoryBroker, openApp } from "./fixture.ts";

@@ -3,7 +3,7 @@
  * serving others.
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { HttpServer } from "../../../runtimes/address.ts";
 import { serveHttp } from "../../../runtimes/bun/http_server.ts";
 import { BODY, body, expectClean, expectNoCanary, nested, TOKEN, tried } from "../../support/hostile.ts";

@@ -1,6 +1,6 @@
 /** Compares the splitting of chunks into lines with a simple split of the whole text. */
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Line, LineSplitter } from "../../../src/producer/ndjson.ts";
 
 const encoder = new TextEncoder();

@@ -1,6 +1,6 @@
 /** Groups whose queues are in different databases, with messages that arrive in any order of routes. */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { group } from "../../../../adapters/conformance/group_steps.ts";
 import {
   applyMessages,
