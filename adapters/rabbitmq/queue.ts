@@ -212,7 +212,7 @@ export class RabbitMqQueue implements BrokerQueue {
   async #readDead(read: (page: readonly AMQPMessage[]) => Promise<boolean>): Promise<void> {
     const channel = await this.#connection.newChannel();
     try {
-      for (let isWanted = true; isWanted; ) {
+      for (let isWanted = true; isWanted;) {
         const next = () => channel.basicGet(deadName(this.name), { noAck: false });
         const page = await Promise.all(Array.from({ length: PAGE }, next)).catch(unlessMissing);
         const messages = page?.filter((message) => message !== null) ?? [];

@@ -91,7 +91,7 @@ async function consume(channel: AMQPChannel, queue: string, count: number): Prom
   ]);
   // The next call on the channel reports a deleted queue or a lost connection.
   consumer.wait().then(fill, fill);
-  for (const until = performance.now() + FILL_MS; messages.length < count && performance.now() < until; ) {
+  for (const until = performance.now() + FILL_MS; messages.length < count && performance.now() < until;) {
     const before = messages.length;
     await pauseUntil(POLL_MS, isFull);
     if (messages.length > before) continue;

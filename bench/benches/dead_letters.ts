@@ -20,7 +20,7 @@ async function timeOf(store: Store, action: Action, count: number): Promise<numb
   );
   const jobs = createJobs({ broker: () => store.connect(), queues: [work], log() {} });
   await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
-  for (let buried = 0; buried < 2 * count; ) {
+  for (let buried = 0; buried < 2 * count;) {
     const length = Math.min(200, 2 * count - buried);
     await jobs.enqueueMany(
       work,

@@ -47,7 +47,7 @@ function depths(context: Context): Depth[] {
 async function prepare(queue: BrokerQueue, depth: Depth): Promise<void> {
   const { ready, delayed = 0, dead = 0 } = depth;
   await fill(queue, dead);
-  for (let left = dead; left > 0; ) {
+  for (let left = dead; left > 0;) {
     const { deliveries } = await queue.claim({
       leaseId: crypto.randomUUID(),
       max: Math.min(1000, left),

@@ -157,8 +157,7 @@ export interface StandardSchema<Input = unknown, Output = Input> {
 }
 
 export type SchemaResult<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 export interface SchemaIssue {
   readonly message: string;
@@ -191,8 +190,7 @@ interface BodyRules {
 
 /** A stored body as a handler gets it, or why it cannot be used. */
 export type ReadBody =
-  | { readonly value: unknown; readonly fault?: undefined }
-  | { readonly fault: BodyFault };
+  { readonly value: unknown; readonly fault?: undefined } | { readonly fault: BodyFault };
 
 /**
  * Decodes a stored body and checks it against the queue's schema. Returns a promise if the schema does. Never

@@ -5,12 +5,7 @@
  */
 
 type Plain =
-  | string
-  | number
-  | boolean
-  | null
-  | readonly Plain[]
-  | { readonly [name: string]: Plain | undefined };
+  string | number | boolean | null | readonly Plain[] | { readonly [name: string]: Plain | undefined };
 type Omitted = undefined | symbol | ((...args: never) => unknown);
 /** Objects whose content JSON does not see. */
 type Opaque = Response | Request | RegExp | Promise<unknown>;

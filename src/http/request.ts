@@ -283,7 +283,7 @@ export async function* chunksOf(request: Request): AsyncGenerator<Uint8Array> {
   const reader = request.body.getReader();
   let isWhole = false;
   try {
-    for (let size = 0; ; ) {
+    for (let size = 0; ;) {
       const { done, value } = await reader.read().catch(cutOff);
       if (done) {
         isWhole = true;

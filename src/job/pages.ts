@@ -89,7 +89,7 @@ export function pagesOf(run: string): { readonly after: string; readonly before:
 /** Returns the pages for a text, from the number `first` on. */
 export function toPages(run: string, first: number, text: string): Write[] {
   const pages: Write[] = [];
-  for (let start = 0; start < text.length; ) {
+  for (let start = 0; start < text.length;) {
     let value = text.slice(start, start + MAX_RECORD_LENGTH);
     if (!value.isWellFormed()) value = value.slice(0, -1);
     pages.push({ name: pageName(run, first + pages.length), version: PAGE_VERSION, value });
@@ -196,7 +196,7 @@ export async function deletePages(
     { kind: "named", names: [ownerName(run)] },
   ];
   for (const query of queries) {
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const page = await send("readRecords", () => queue.readRecords(query));
       if (page.records.length === 0) break;
       hasMore = !(await remove(page.records)) || page.hasMore;

@@ -91,7 +91,7 @@ async function moveInPasses(
   families: FamilyMove,
 ): Promise<MoveResult[]> {
   const results: MoveResult[] = [];
-  for (let before = -1; before < families.batches; ) {
+  for (let before = -1; before < families.batches;) {
     before = families.batches;
     for (const [n, move] of moves.entries()) {
       const result = await moveQueue(host, move);

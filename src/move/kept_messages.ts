@@ -26,7 +26,7 @@ export async function moveKept(
 ): Promise<number> {
   const from = new ScheduleStore(sides.source, platform);
   let moved = 0;
-  for (let after = KEPT_PREFIX, hasMore = true; hasMore; ) {
+  for (let after = KEPT_PREFIX, hasMore = true; hasMore;) {
     const page = await from.read({ kind: "range", after, before: KEPT_PREFIX.replace(":", ";") });
     hasMore = page.hasMore;
     for (const record of page.records) {
@@ -59,7 +59,7 @@ async function copy(
   if (own?.version === record.version) throw new SameBrokerError();
   const full = new InboxFullError(`${what}: its inbox at the new broker is full. Wait until it has room`);
   const change = async (changed: Parameters<typeof changeKept>[3]): Promise<void> => {
-    for (let isWritten = false; !isWritten; ) {
+    for (let isWritten = false; !isWritten;) {
       const write = { now: Math.floor(platform.wallNow()), version: platform.randomId() };
       isWritten = await changeKept(target, id, write, changed);
     }

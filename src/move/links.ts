@@ -57,7 +57,7 @@ export async function storeLinks(
 }
 
 export async function* storedLinks(queue: FullQueue): AsyncGenerator<[FamilyLink[], QueueRecord]> {
-  for (let after: string = NAMES.after, hasMore = true; hasMore; ) {
+  for (let after: string = NAMES.after, hasMore = true; hasMore;) {
     const page = await queue.readRecords({ kind: "range", ...NAMES, after });
     for (const record of page.records) {
       yield [JSON.parse(record.value), record];

@@ -86,7 +86,7 @@ export async function withPages<T>(
 
 async function putOwner(store: ScheduleStore, run: string, owner: Owner, dueInMs: number): Promise<void> {
   const name = ownerName(run);
-  for (let isWritten = false; !isWritten; ) {
+  for (let isWritten = false; !isWritten;) {
     const record = (await store.named([name])).get(name) ?? { name };
     isWritten = await store.write([{ write: ownerWrite(record, owner, dueInMs) }]);
   }
@@ -96,7 +96,7 @@ async function putOwner(store: ScheduleStore, run: string, owner: Owner, dueInMs
 async function copyPages(from: ScheduleStore, to: ScheduleStore, run: string, count: number): Promise<void> {
   const wanted = new Set(Array.from({ length: count }, (_, page) => pageName(run, page)));
   const range = pagesOf(run);
-  for (let after: string | undefined = range.after; after !== undefined; ) {
+  for (let after: string | undefined = range.after; after !== undefined;) {
     const page: RecordPage = await from.read({ kind: "range", ...range, after });
     const records = page.records.filter(({ name }) => wanted.has(name));
     const copied = await to.named(records.map(({ name }) => name));

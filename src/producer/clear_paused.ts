@@ -64,7 +64,7 @@ async function deleteBlockers(queue: FullQueue, store: PauseStore): Promise<Dele
 }
 
 async function deleteAllButBlockers(queue: FullQueue, store: PauseStore): Promise<Deleted> {
-  for (let [deleted, limit] = [0, MAX_LISTED]; ; ) {
+  for (let [deleted, limit] = [0, MAX_LISTED]; ;) {
     const listed = await queue.peek("delayed", limit, { withBodies: false, withoutPaced: true });
     // A job becomes a blocker together with its report, so this knows all that were listed.
     const blockers = Map.groupBy(await blockersOf(store), ({ id }) => id);

@@ -74,7 +74,7 @@ export async function withRetries(
   isShared = false,
 ): Promise<Sent> {
   let last = first;
-  for (let failures = 0; "error" in last && !last.isFinal; ) {
+  for (let failures = 0; "error" in last && !last.isFinal;) {
     if (!hasProgressed(last.error)) {
       if (++failures === TRIES) break;
       await sleep(to.platform, brokerBackoffMs(failures, to.platform.random()));

@@ -65,7 +65,7 @@ export class ScheduleStore {
 
   /** Yields the records of all schedules. */
   async *pages(): AsyncGenerator<readonly QueueRecord[]> {
-    for (let after: string | undefined = ALL_SCHEDULES.after; after !== undefined; ) {
+    for (let after: string | undefined = ALL_SCHEDULES.after; after !== undefined;) {
       const page: RecordPage = await this.read({ kind: "range", ...ALL_SCHEDULES, after });
       yield page.records;
       after = page.hasMore ? page.records.at(-1)?.name : undefined;

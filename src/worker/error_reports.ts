@@ -60,7 +60,7 @@ export class ErrorReports {
     const { platform } = this.#deps;
     this.#flushing.resolve();
     const endsAt = platform.now() + withinMs;
-    for (let before = Infinity; this.#pending.size < before && this.#pending.size > 0; ) {
+    for (let before = Infinity; this.#pending.size < before && this.#pending.size > 0;) {
       const ms = Math.min(endsAt - platform.now(), MAX_WAIT_MS);
       if (ms <= 0) return;
       before = this.#pending.size;

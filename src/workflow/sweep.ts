@@ -178,7 +178,7 @@ export async function afterClear(target: FullTarget, states: readonly ClearedSta
 export async function sweepGone(queue: FullQueue): Promise<void> {
   // Without an index, each lookup would search the queue. Workers sweep the records when they are due.
   if (queue.lacksJobIndex) return;
-  for (let after: string | undefined = OWNERS.after; after !== undefined; ) {
+  for (let after: string | undefined = OWNERS.after; after !== undefined;) {
     const page = await queue.readRecords({ kind: "range", ...OWNERS, after });
     const writes = page.records.flatMap((record) => {
       const owner = readOwner(record);

@@ -27,16 +27,7 @@ import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 
 export type Verb =
-  | "open"
-  | "enqueue"
-  | "claim"
-  | "settle"
-  | "renew"
-  | "exchange"
-  | "abandon"
-  | "watch"
-  | "sizes"
-  | "pause";
+  "open" | "enqueue" | "claim" | "settle" | "renew" | "exchange" | "abandon" | "watch" | "sizes" | "pause";
 
 /** A request, as the link saw it. */
 export interface Asked {

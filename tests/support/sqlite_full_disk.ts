@@ -65,7 +65,7 @@ function fill(): number {
 
 /** Claims and acks until the queue is empty. Returns how many jobs ran. */
 async function work(queue: BrokerQueue, verdict: (job: Delivery) => Verdict = () => ACK): Promise<number> {
-  for (let ran = 0; ; ) {
+  for (let ran = 0; ;) {
     const deliveries = await take(queue, 16);
     if (deliveries.length === 0) return ran;
     const results = await queue.settle(

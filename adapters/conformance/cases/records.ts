@@ -63,7 +63,7 @@ export const recordCases: readonly ConformanceCase[] = [
       await queue.writeRecords!(many, []);
       await queue.writeRecords!([record("b"), record("c"), ...large], []);
       const found: string[] = [];
-      for (let hasMore = true; hasMore; ) {
+      for (let hasMore = true; hasMore;) {
         const page = await queue.readRecords!({ kind: "range", after: found.at(-1) ?? "b", before: "c" });
         that(page.records.length <= MAX_RECORDS, "a page has too many records");
         found.push(...page.records.map(({ name }) => name));

@@ -116,7 +116,7 @@ export class DelayedJobs {
     this.#subjects.add(job.subject);
     const jobs = this.#levels[job.level];
     let from = 0;
-    for (let to = jobs.length; from < to; ) {
+    for (let to = jobs.length; from < to;) {
       const middle = (from + to) >>> 1;
       if (byDueTime(jobs[middle] as DelayedJob, job) < 0) from = middle + 1;
       else to = middle;

@@ -39,7 +39,7 @@ export async function readLine(
   const found: StoredMessage[] = [];
   const gaps: number[] = [];
   let end = from;
-  for (let asked = guesses([], from, Math.min(count, FIRST_READS), 1); asked.length > 0; ) {
+  for (let asked = guesses([], from, Math.min(count, FIRST_READS), 1); asked.length > 0;) {
     const asking = asked.map(async (seq) => ({
       seq,
       next: await getMessage(api, jobs, { seq, next_by_subj }),

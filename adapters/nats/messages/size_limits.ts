@@ -72,7 +72,7 @@ export function fitDeadLetter(headers: HeaderList): HeaderList {
   while (roomLeft() < MIN_ERROR_BYTES && largestLast.length > 0)
     kept.delete(largestLast.pop() as HeaderList[number]);
   const characters = [...error];
-  for (let excess = asciiJson(error).length - roomLeft(); excess > 0 && characters.length > 0; )
+  for (let excess = asciiJson(error).length - roomLeft(); excess > 0 && characters.length > 0;)
     excess -= asciiJson(characters.pop()).length - 2;
   return [...kept, [HEADER.error, asciiJson(characters.join(""))]];
 }

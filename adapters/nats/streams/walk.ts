@@ -39,7 +39,7 @@ export async function* walk(
   // Most callers need only this one.
   yield [first];
   first = await next(first.sequence + 1);
-  for (let read = 1, maxLanes = 4; first !== undefined; ) {
+  for (let read = 1, maxLanes = 4; first !== undefined;) {
     const page = [first];
     const start: number = first.sequence + 1;
     const lanes = Math.min(maxLanes, Math.ceil(nextPageSize(read, wanted) / LANE_LENGTH));
@@ -59,7 +59,7 @@ export async function* walk(
     maxLanes = Math.min(page.length, MAX_LANES);
     if (first === undefined || page.length <= (MAX_LANES * LANE_LENGTH) / 2) continue;
     let seq: number = first.sequence;
-    for (let isDense = true; isDense; ) {
+    for (let isDense = true; isDense;) {
       // A sequence beyond the stream's end is no gap, because it may get its message a moment later.
       const left = (await api.streamInfo(stream)).state.last_seq + 1 - seq;
       const size = nextPageSize(read, wanted);

@@ -56,7 +56,7 @@ export async function searchJobs(
   const ranges = await read(({ sql }, now) => rangesOf(sql, state, newestFirst, now));
   for (const { border, search: matching, where = [], isReversed, ...range } of ranges) {
     let { from, to } = range;
-    for (let isMore = true; isMore && found.length < limit; ) {
+    for (let isMore = true; isMore && found.length < limit;) {
       isMore = await read((tables) => {
         const { queue } = tables;
         const end = border.get(queue, ...where, from, to, ROWS_PER_PART)?.place as Place | undefined;

@@ -113,7 +113,7 @@ export class FollowUpOutbox {
           ORDER BY source, target, seq LIMIT 1`,
       );
       const routes: FollowUpRoute[] = [];
-      for (let row = next.get("", ""); row !== undefined; ) {
+      for (let row = next.get("", ""); row !== undefined;) {
         const route = { source: String(row.source), target: String(row.target) };
         routes.push(route);
         row = next.get(route.source, route.target);

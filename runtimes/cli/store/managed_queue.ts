@@ -110,7 +110,7 @@ export class ManagedQueue {
 
   async redrive(given: readonly string[]): Promise<Redriven> {
     const all: Redriven = { redriven: 0, absent: [] };
-    for (const left = [...new Set(given)]; left.length > 0; ) {
+    for (const left = [...new Set(given)]; left.length > 0;) {
       const ids = left.splice(0, IDS_PER_REDRIVE);
       const none: Redriven = { redriven: 0, absent: ids };
       const { redriven, absent, refused } = await this.#ask<Redriven>("redrive", "redriven", { ids })

@@ -15,7 +15,7 @@ const LIST_TIMEOUT_MS = 10_000;
 /** Returns the reports of the named queues, or of all if none is named. */
 export async function queueReports(call: CallApi, named: readonly string[]): Promise<readonly QueueReport[]> {
   const reports: QueueReport[] = [];
-  for (let cursor = 0; ; ) {
+  for (let cursor = 0; ;) {
     const path = cursor === 0 ? "/queues" : `/queues?cursor=${cursor}`;
     const page = await call<{ queues: QueueReport[]; cursor?: number }>(path, {
       expects: "queues",

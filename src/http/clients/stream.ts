@@ -137,7 +137,7 @@ export class JobStream<Value = unknown, Result = unknown> {
 
   /** Yields the events that arrive together, over any number of connections. Yields none after a failure. */
   async *#events(signal: AbortSignal | undefined): AsyncGenerator<readonly ServerEvent[]> {
-    for (let failures = 0; !signal?.aborted; ) {
+    for (let failures = 0; !signal?.aborted;) {
       const connection = new AbortController();
       const hangUp = (): void => connection.abort();
       signal?.addEventListener("abort", hangUp);

@@ -11,11 +11,7 @@ import type { QueueRegistry } from "../registry.ts";
 
 /** `ok`, or the first thing that is wrong. */
 export type HealthStatus =
-  | "ok"
-  | "worker-refused"
-  | "worker-stopped"
-  | "broker-refused"
-  | "broker-unreachable";
+  "ok" | "worker-refused" | "worker-stopped" | "broker-refused" | "broker-unreachable";
 
 /**
  * The broker's state is remembered for so long, in milliseconds. Callers need no token, and must not keep the

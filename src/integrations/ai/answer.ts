@@ -101,7 +101,7 @@ export class Answer {
   async #callModel(stepNumber: number): Promise<ModelReply | undefined> {
     const [run, { sdk, step }, { turn, prompt }] = [this.#run, this.#settings, this.#conversation];
     const model = new ModelCall(run, { prompt, answered: turn, earlier: this.#steps, stepNumber });
-    for (let maxAttempts = step.maxAttempts; ; ) {
+    for (let maxAttempts = step.maxAttempts; ;) {
       const work = async ({ signal, attempt }: Step) => {
         const isFirst = attempt === 1 && maxAttempts === step.maxAttempts;
         return model.attempt(await sdk(), { signal, attempt, isFirst, isLast: attempt >= maxAttempts });

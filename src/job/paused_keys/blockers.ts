@@ -65,7 +65,7 @@ export function isBlocker(
 export async function blockersOf(store: PauseStore): Promise<Blocker[]> {
   // A blocker goes from its report into the record of the pauses, so the reports are read first.
   const reported: Blocker[] = [];
-  for (let after: string | undefined = PAUSES; after !== undefined; ) {
+  for (let after: string | undefined = PAUSES; after !== undefined;) {
     const page = await store.queue.readRecords({ kind: "range", after, before: `${PAUSES}~` });
     reported.push(...page.records.map(({ value }) => JSON.parse(value)));
     after = page.hasMore ? page.records.at(-1)?.name : undefined;

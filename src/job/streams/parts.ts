@@ -9,8 +9,7 @@
 const MARK = "\uffff";
 
 export type StreamPart<Value = unknown> =
-  | { readonly type: "text"; readonly text: string }
-  | { readonly type: "value"; readonly value: Value };
+  { readonly type: "text"; readonly text: string } | { readonly type: "value"; readonly value: Value };
 
 export interface StoredPart {
   readonly part: StreamPart;

@@ -57,7 +57,7 @@ test("a parent, its child and its group come to the same end", async () => {
     return { kind: "ack", keep, enqueue };
   };
   const work = async (queue: BrokerQueue) => {
-    for (let id = ""; id !== "after-g"; ) {
+    for (let id = ""; id !== "after-g";) {
       const [delivery] = (await next(queue)) as [Delivery];
       await settle(queue, [delivery], verdictOf(queue, delivery));
       id = delivery.id;

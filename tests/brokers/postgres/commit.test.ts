@@ -135,7 +135,7 @@ test.each([
     let count = 0;
 
     async function work(queue: BrokerQueue, other: BrokerQueue) {
-      for (let held: readonly Delivery[] = []; ; ) {
+      for (let held: readonly Delivery[] = []; ;) {
         const { claimed } = await queue.exchange!({
           settle: held.map((delivery) => ({
             delivery,

@@ -346,7 +346,7 @@ test.each([
 
   let isProducing = true;
   async function work(queue: BrokerQueue) {
-    for (let held: readonly Delivery[] = []; ; ) {
+    for (let held: readonly Delivery[] = []; ;) {
       const { claimed } = await queue.exchange!({
         settle: held.map((delivery) => ({ delivery, verdict: run(queue.name, delivery) })),
         renew: held.slice(0, 1).map(({ leaseId }) => leaseId),

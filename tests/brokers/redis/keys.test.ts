@@ -68,7 +68,7 @@ test("a verdict wakes idle workers only if it leaves them something to do", asyn
 test("nothing is left of a key whose jobs are done", async () => {
   const queue = await open({ perKey: { running: 3, rate: { jobs: 1000, perMs: 1000 } } });
   await put(queue, ...of("a", 5), ...of("b", 1), job("c", { dedupe: true, unique: "latest" }));
-  for (let done = 0; done < 7; ) {
+  for (let done = 0; done < 7;) {
     const deliveries = await take(queue);
     done += deliveries.length;
     await settle(queue, deliveries, ACK);

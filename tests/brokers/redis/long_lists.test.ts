@@ -24,7 +24,7 @@ test("no job is skipped, and none is listed twice", async () => {
     [Symbol.asyncDispose]: () => Promise.all([jobs.close(), other.close(), proxy.stop()]).then(redis.stop),
   };
   const listed = [];
-  for (let page = {}; listed.length === 0 || page.cursor; ) {
+  for (let page = {}; listed.length === 0 || page.cursor;) {
     page = await jobs.peek(work, { state: "delayed", limit: 1_000, cursor: page.cursor });
     listed.push(...page.jobs.map(({ id }) => id));
   }

@@ -161,7 +161,7 @@ test("a redrive that is too large for one script continues until all are requeue
   const wanted = idsOf("r", 14);
   const jobs = wanted.map((id) => job(id, { body: "x".repeat(1_000_000) }));
   for (const one of jobs) await put(queue, one);
-  for (let left = jobs.length; left > 0; ) {
+  for (let left = jobs.length; left > 0;) {
     const some = await take(queue, 100);
     await settle(queue, some, DEAD);
     left -= some.length;

@@ -28,7 +28,7 @@ async function filled(rules: QueueRules) {
 
 /** Claims as a drain does, until the queue says that nothing more is due. */
 async function takeAll(queue: BrokerQueue): Promise<Delivery[]> {
-  for (const held: Delivery[] = []; ; ) {
+  for (const held: Delivery[] = []; ;) {
     const { deliveries, nextDueMs } = await queue.claim({ leaseId: leaseId(), max: 100, waitMs: 0 });
     held.push(...deliveries);
     if (deliveries.length === 0 && nextDueMs !== 0) return held;

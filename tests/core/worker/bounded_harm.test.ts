@@ -148,7 +148,7 @@ describe("the count of whole budgets", () => {
     await world.add(1);
     let starts = 0;
     const handler = work.handle(async (job) => {
-      for (starts += 1; ; ) await job.fetch("http://127.0.0.1/");
+      for (starts += 1; ;) await job.fetch("http://127.0.0.1/");
     });
     await crons(world, handler, 80, { maxRequests: 50 });
     expect(starts).toBe(4);

@@ -20,7 +20,7 @@ async function open(broker: Broker, name: string) {
 export async function indexOf(broker: Broker, name: string): Promise<QueueRecord[]> {
   const queue = await open(broker, name);
   const all: QueueRecord[] = [];
-  for (let hasMore = true; hasMore; ) {
+  for (let hasMore = true; hasMore;) {
     const page = await queue.readRecords({
       kind: "range",
       after: all.at(-1)?.name ?? "list:",

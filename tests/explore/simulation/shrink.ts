@@ -20,7 +20,7 @@ export async function shrink(
 ): Promise<Plan> {
   let smallest = plan;
   let plays = 0;
-  for (let again = true; again && plays < MAX_PLAYS; ) {
+  for (let again = true; again && plays < MAX_PLAYS;) {
     again = false;
     for (const smaller of smallerPlans(smallest)) {
       plays += 1;

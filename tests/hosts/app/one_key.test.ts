@@ -29,7 +29,7 @@ describe.each(["objects", "redis"])("%s", (store) => {
   afterAll(() => stack.disposeAsync());
 
   test(`one key among ${JOBS} jobs is cancelled, over several requests if need be`, async () => {
-    for (let added = 0; added < JOBS; ) added += await workerd.json<number>(`/fill/${JOBS / OF_KEY}`);
+    for (let added = 0; added < JOBS;) added += await workerd.json<number>(`/fill/${JOBS / OF_KEY}`);
     let [requests, reply]: [number, { ended: boolean; cursor?: string }] = [0, { ended: false }];
     while (!reply.ended && ++requests < 30) reply = await workerd.json(`/cancel/${reply.cursor ?? ""}`);
     console.log(`${store}: ${OF_KEY} of ${JOBS} jobs in ${requests} requests`);

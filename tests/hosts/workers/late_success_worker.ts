@@ -10,7 +10,7 @@ const heavy = queue<string>("heavy").handle(
   async (job) => {
     ran.push("heavy");
     await job.enqueue(notes, "follow-up");
-    for (const endsAt = Date.now() + 4_500; Date.now() < endsAt; );
+    for (const endsAt = Date.now() + 4_500; Date.now() < endsAt;);
     return `${job.body} done`;
   },
   { lease: "3s", maxAttempts: 1, concurrency: 2 },

@@ -27,7 +27,7 @@ export function manyQueuesCases(store: () => TemplateOptions, forgetScripts = ()
       );
 
       const listed: string[] = [];
-      for (let cursor: number | undefined = 0; cursor !== undefined; ) {
+      for (let cursor: number | undefined = 0; cursor !== undefined;) {
         const page: { queues: { queue: string }[]; cursor?: number } = await app.get(
           `/v1/history?cursor=${cursor}`,
         );

@@ -12,7 +12,7 @@ export function checkClosures(script: LuaScript, report: Report): void {
   const catching = new Set<Node | undefined>();
   const survivors = new Set<Node | undefined>();
   const calls = script.nodes.filter((node) => node.type === "CallExpression");
-  for (let before = -1; before < catching.size; ) {
+  for (let before = -1; before < catching.size;) {
     before = catching.size;
     for (const call of calls) {
       const isPcall = script.globalName(call.base) === "pcall";

@@ -166,7 +166,7 @@ describe("NDJSON", () => {
     for (const n of [1, 2, 3]) {
       command.write(`${n}\n`);
       const deadline = performance.now() + 90_000;
-      for (let ready = 0; ready < n; ) {
+      for (let ready = 0; ready < n;) {
         const { code, out } = await eddy(["stats", "q", "--json"], { cwd: folder.path });
         ready = code === 0 ? JSON.parse(out)[0].ready : 0;
         if (performance.now() > deadline)

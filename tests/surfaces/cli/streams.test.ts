@@ -75,7 +75,7 @@ describe("if output cannot be written, the command exits with 1 and a message", 
     // Enqueued after the first error was reported.
     run.write("2\n");
     const deadline = performance.now() + 90_000;
-    for (let ready = 0; ready < 1; ) {
+    for (let ready = 0; ready < 1;) {
       const { code, out } = await eddy(["stats", "q", "--json"], { cwd: folder.path });
       ready = code === 0 ? JSON.parse(out)[0].ready : 0;
       if (performance.now() > deadline) throw new Error("The line was not taken in while the input is open");
@@ -111,7 +111,7 @@ test.each([
     await using run = startEddy(["enqueue", "q"], { cwd: folder.path });
     run.write("1\n2\n\n34");
     const deadline = performance.now() + 90_000;
-    for (let ready = 0; ready < 2 && performance.now() < deadline; ) {
+    for (let ready = 0; ready < 2 && performance.now() < deadline;) {
       const { code, out } = await eddy(["stats", "q", "--json"], { cwd: folder.path });
       ready = code === 0 ? JSON.parse(out)[0].ready : 0;
     }

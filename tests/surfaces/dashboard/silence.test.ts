@@ -171,7 +171,7 @@ describe.each(Object.keys(BROKERS))("%s", (kind) => {
     await app.work();
     await app.jobs.schedules.set(every("Zoë", "7d", checks, 1));
     const listed: string[] = [];
-    for (let cursor = ""; cursor !== undefined; ) {
+    for (let cursor = ""; cursor !== undefined;) {
       const page = await app.json(`queues/checks/schedules?limit=30${cursor}`);
       listed.push(...page.schedules.map(({ name }) => name));
       cursor = page.cursor && `&cursor=${encodeURIComponent(page.cursor)}`;

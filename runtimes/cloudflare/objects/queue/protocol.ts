@@ -56,8 +56,7 @@ interface ObjectFailure {
 }
 
 export type ObjectAnswer =
-  | { readonly ok: true; readonly value: unknown }
-  | { readonly ok: false; readonly error: ObjectFailure };
+  { readonly ok: true; readonly value: unknown } | { readonly ok: false; readonly error: ObjectFailure };
 
 /** The stub of the object that keeps a queue. */
 export interface QueueObjectStub {

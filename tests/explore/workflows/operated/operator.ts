@@ -237,7 +237,7 @@ class Operator {
   /** Waits until the run and all its children have ended. */
   async #settle(): Promise<Family | undefined> {
     const books = this.#books;
-    for (let quietMs = 0; ; ) {
+    for (let quietMs = 0; ;) {
       const lines = books.diary.length;
       const ms = Math.min(300 + quietMs / 2, this.#stage.patienceMs / 20);
       await this.#stage.sleep(ms);
