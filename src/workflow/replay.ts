@@ -462,7 +462,7 @@ export class Replay implements FunctionState {
     if (!this.#open.delete(call) && !hasWork) return;
     this.losers.set(call, this.#position);
     // The function must not get a value that is undone. `await` calls `then` only if the constructor differs.
-    Object.assign(this.#promiseOf(call), {
+    void Object.assign(this.#promiseOf(call), {
       constructor: undefined,
       // biome-ignore lint/suspicious/noThenProperty: the object is a promise
       then: () => new Promise(() => this.#stop()),

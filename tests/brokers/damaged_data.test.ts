@@ -32,8 +32,8 @@ const headerName = fc.oneof(
 );
 
 describe("a codec", () => {
-  test("reads any body, or explains why it cannot", () => {
-    fc.assert(
+  test("reads any body, or explains why it cannot", async () => {
+    await fc.assert(
       fc.property(body, fc.constantFrom(...CODECS), (stored, codec) => {
         let value: unknown;
         try {
@@ -53,8 +53,8 @@ describe("a codec", () => {
     expectClean();
   });
 
-  test("decodes values as they were encoded", () => {
-    fc.assert(
+  test("decodes values as they were encoded", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.string({ unit: "grapheme" }), fc.uint8Array(), (value, some, raw) => {
         const whole: unknown = JSON.parse(JSON.stringify(value));
         expect(decodeBody("json", encodeBody("json", value))).toEqual(whole);
@@ -108,8 +108,8 @@ describe("a record of Redis", () => {
       return record.slice(0, at) + rubbish + record.slice(at + cut);
     });
 
-  test("is read without an error, however it was damaged", () => {
-    fc.assert(
+  test("is read without an error, however it was damaged", async () => {
+    await fc.assert(
       fc.property(fc.oneof(mangled, text), (record) => {
         const read = readRecord(record);
         expect(read.id === "" || isJobId(read.id)).toBe(true);
@@ -121,9 +121,9 @@ describe("a record of Redis", () => {
     expectClean();
   });
 
-  test("can be shown by peek, however it was damaged", () => {
+  test("can be shown by peek, however it was damaged", async () => {
     const states = fc.constantFrom<JobState>("ready", "delayed", "held", "dead");
-    fc.assert(
+    await fc.assert(
       fc.property(states, fc.array(fc.oneof(mangled, text), { maxLength: 4 }), (state, found) => {
         for (const one of readPeeked(state, found)) expect(one.id).not.toBe("");
       }),
@@ -131,8 +131,8 @@ describe("a record of Redis", () => {
     );
   });
 
-  test("is not part of errors from the server", () => {
-    fc.assert(
+  test("is not part of errors from the server", async () => {
+    await fc.assert(
       fc.property(
         text,
         fc.constantFrom("ERR ", "WRONGTYPE ", "NOPERM ", "", "ERR unknown command "),
@@ -150,9 +150,9 @@ describe("a record of Redis", () => {
 describe("an envelope of NATS", () => {
   const read = (block: string) => readEnvelope(decodeHeaders(new TextEncoder().encode(block)));
 
-  test("is read with any headers", () => {
+  test("is read with any headers", async () => {
     const name = fc.oneof(fc.constantFrom(...Object.values(HEADER), "__proto__", "constructor", "X-Y"), text);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(name, fc.oneof(text, body.map(String)))), (list) => {
         const envelope = read(
           `NATS/1.0\r\n${list.map(([key, value]) => `${key}: ${value}\r\n`).join("")}\r\n`,
@@ -166,8 +166,8 @@ describe("an envelope of NATS", () => {
     expectClean();
   });
 
-  test("cannot have a header whose value starts another header", () => {
-    fc.assert(
+  test("cannot have a header whose value starts another header", async () => {
+    await fc.assert(
       fc.property(
         fc.dictionary(headerName, fc.oneof(text, sayable), { maxKeys: 4 }),
         text,
@@ -187,8 +187,8 @@ describe("an envelope of NATS", () => {
     );
   });
 
-  test("has subjects that are never confused with invalid ones", () => {
-    fc.assert(
+  test("has subjects that are never confused with invalid ones", async () => {
+    await fc.assert(
       fc.property(text, fc.uint8Array(), (some, raw) => {
         for (const subject of [
           some,

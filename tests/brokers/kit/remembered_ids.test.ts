@@ -30,8 +30,8 @@ const step = fc.record({
   passMs: fc.oneof(fc.constant(0), fc.nat({ max: 200 }), fc.nat({ max: 2 * KEEP_MS })),
 });
 
-test("an ended lease is remembered with its result, for at least the given time", () => {
-  fc.assert(
+test("an ended lease is remembered with its result, for at least the given time", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
       const ended = new RememberedIds<string>(KEEP_MS, COMMON);
       const said = new Map<string, { readonly end: string; readonly at: number }>();

@@ -5,8 +5,8 @@ import { Fifo } from "../../../adapters/memory/fifo.ts";
 import { Heap } from "../../../adapters/memory/heap.ts";
 
 describe("Heap", () => {
-  test("returns the smallest item first, for any order of pushes and pops", () => {
-    fc.assert(
+  test("returns the smallest item first, for any order of pushes and pops", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.option(fc.integer({ min: -50, max: 50 }))), (steps) => {
         const heap = new Heap<number>((a, b) => a < b);
         const model: number[] = [];
@@ -57,9 +57,9 @@ describe("Fifo", () => {
   });
 });
 
-test("a heap and a list delete any item, and keep the order of the others", () => {
+test("a heap and a list delete any item, and keep the order of the others", async () => {
   const steps = fc.array(fc.option(fc.nat({ max: 30 })), { maxLength: 200, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (items) => {
       const heap = new Heap<number>((a, b) => a < b);
       const fifo = new Fifo<number>();
@@ -106,8 +106,8 @@ describe("Remembered", () => {
     expect(memory.get("a", 999)).toBe(1);
   });
 
-  test("removes each entry between the two limits", () => {
-    fc.assert(
+  test("removes each entry between the two limits", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 60 }), { maxLength: 60 }), (gaps) => {
         const memory = new Remembered<number>(100);
         const setAt = new Map<string, number>();

@@ -28,7 +28,7 @@ test("random calls: jobs that begin in the buffer", async () => {
     unique: one.unique && ("untilStarted" as const),
   }));
   await fc.assert(
-    fc.asyncProperty(sequences({ ...plain, job }, objectEngine()), async (steps) => {
+    fc.property(sequences({ ...plain, job }, objectEngine()), async (steps) => {
       await compare(objectEngine(), steps, true);
     }),
     { seed: Number(process.env.MODEL_SEED ?? 1), numRuns: Number(process.env.MODEL_RUNS ?? sized(25, 100)) },

@@ -29,7 +29,7 @@ export function testAgainstModel(start: () => Promise<Engine>, runs: number): vo
 
   for (const scenario of SCENARIOS) {
     const agree = async (sequence: Step[]) => void (await compare(engine, sequence, scenario.isOrderExact));
-    const check = () => fc.assert(fc.asyncProperty(sequences(scenario, engine), agree), options);
+    const check = () => fc.assert(fc.property(sequences(scenario, engine), agree), options);
     test(`random calls: ${scenario.name}`, check, TIMEOUT_MS);
   }
 }

@@ -34,16 +34,16 @@ describe("headers", () => {
   const name = fc.stringMatching(/^[a-z0-9][a-z0-9_-]{0,20}$/);
   const value = fc.stringMatching(/^[\t\x20-\x7e]{0,40}$/);
 
-  test("of a job are read as they were written", () => {
-    fc.assert(
+  test("of a job are read as they were written", async () => {
+    await fc.assert(
       fc.property(fc.dictionary(name, value), (headers) => {
         expect({ ...readEnvelope(sent(ownHeaders({ headers }))).headers }).toEqual({ ...headers });
       }),
     );
   });
 
-  test("have the size that is calculated", () => {
-    fc.assert(
+  test("have the size that is calculated", async () => {
+    await fc.assert(
       fc.property(fc.dictionary(name, value), (headers) => {
         const list = ownHeaders({ headers });
         expect(String(toNats(list)).length).toBe(list.length === 0 ? 0 : headerBytes(list));
@@ -70,8 +70,8 @@ describe("headers", () => {
     expect({ ...envelope.headers }).toEqual({ "nats-rollup": "all", c: " kept " });
   });
 
-  test("have an error as one line of ASCII", () => {
-    fc.assert(
+  test("have an error as one line of ASCII", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 60 }), (text) => {
         const error = text.toWellFormed();
         const header = asciiJson(error);
@@ -81,8 +81,8 @@ describe("headers", () => {
     );
   });
 
-  test("that are unknown or broken do no harm", () => {
-    fc.assert(
+  test("that are unknown or broken do no harm", async () => {
+    await fc.assert(
       fc.property(fc.string({ maxLength: 200 }), (rubbish) => {
         read(rubbish);
         read(`NATS/1.0\r\n${rubbish}\r\n\r\n`);
@@ -142,8 +142,8 @@ describe("names", () => {
   });
 });
 
-test("due jobs come earliest first, each once", () => {
-  fc.assert(
+test("due jobs come earliest first, each once", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat({ max: 50 })), fc.nat({ max: 50 }), (times, at) => {
       const index = new DelayedJobs();
       const base = 1_796_006_971_000;
@@ -167,8 +167,8 @@ test("due jobs come earliest first, each once", () => {
   );
 });
 
-test("the server's clock is estimated so that jobs run late rather than early", () => {
-  fc.assert(
+test("the server's clock is estimated so that jobs run late rather than early", async () => {
+  await fc.assert(
     fc.property(
       fc.double({ min: 0, max: 1e6, noNaN: true }),
       fc.double({ min: 0, max: 500, noNaN: true }),

@@ -59,7 +59,7 @@ test("an idle queue has no work, and the due time that a claim reports", async (
   const broker = server.connect({ onWarning() {} });
   const step = fc.tuple(fc.constantFrom(...Object.keys(CHANGES)), fc.nat(2), fc.nat(2));
   let idle = 0;
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: "max" }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 40, size: "max" }), async (steps) => {
     const asked = RULES.map((rules) => ({ name: uuid(), rules, digest: "a", isSetUp: false }));
     const queues = asked.map(({ name, rules }) => broker.queue(name, { ...SETTINGS, rules }) as Queue);
     for (const queue of queues) await queue.open().then(() => writeRecord(queue, "main", "a:1"));

@@ -24,8 +24,8 @@ const idText = fc.stringMatching(/^[!-{}~]{1,40}$/);
 const bodies = fc.oneof(fc.string({ unit: "binary" }), fc.string(), fc.uint8Array({ maxLength: 300 }));
 
 describe("records", () => {
-  test("are read as they were written, for any body", () => {
-    fc.assert(
+  test("are read as they were written, for any body", async () => {
+    await fc.assert(
       fc.property(
         idText,
         bodies,
@@ -53,8 +53,8 @@ describe("records", () => {
     );
   });
 
-  test("are broken if they are other texts, without an error", () => {
-    fc.assert(
+  test("are broken if they are other texts, without an error", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary" }), (text) => {
         const read = readRecord(text);
         expect(read.broken).toBeString();
@@ -84,14 +84,14 @@ describe("records", () => {
     expect(readRecord("1|2|3|1|1|t|a|\nx|y\nz")).toMatchObject({ id: "a", suspect: true, body: "x|y\nz" });
   });
 
-  test("have bytes as base64, which the scripts can read", () => {
-    fc.assert(
+  test("have bytes as base64, which the scripts can read", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70_000, size: "max" }), (given) => {
         expect(fromBase64(toBase64(given))).toEqual(given);
       }),
       { numRuns: 20 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), (given) => {
         let escaped = "";
         for (const byte of given) {
@@ -107,9 +107,9 @@ describe("records", () => {
 });
 
 describe("parts", () => {
-  test("contain every job once and in order, and each part fits", () => {
+  test("contain every job once and in order, and each part fits", async () => {
     const limit = 60_000;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.nat({ max: 4000 }), { minLength: 1, maxLength: 40 }),
         fc.constantFrom("x", "\u0001", "ß"),

@@ -84,7 +84,7 @@ const CHANGES: Record<string, (queue: BrokerQueue, n: number) => unknown> = {
 test("a queue is idle exactly if it has no ready job, no held job and no due record", async () => {
   const step = fc.tuple(fc.constantFrom(...Object.keys(CHANGES)), fc.nat(2), fc.nat(2));
   const history = fc.array(step, { maxLength: 80, size: "max" });
-  const property = fc.asyncProperty(history, fc.constantFrom("a", ""), async (steps, digest) => {
+  const property = fc.property(history, fc.constantFrom("a", ""), async (steps, digest) => {
     const { queues, survey } = await setUp([{}, { running: 2 }, { perKey: { ordered: true } }], digest);
     for (const [change, index, n] of steps) {
       await CHANGES[change]?.(queues[index] as BrokerQueue, n);

@@ -30,9 +30,9 @@ test("if normal and low wait, normal has its turn first, and low right after", (
   expect(shareOut(8, [99, 99, 99], NEVER)).toEqual({ take: [7, 1, 0], passed: [0, 0, 8] });
 });
 
-test("no waiting level is skipped more often than the rule allows, and no claim is smaller than necessary", () => {
+test("no waiting level is skipped more often than the rule allows, and no claim is smaller than necessary", async () => {
   const count = fc.nat({ max: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.record({ max: fc.integer({ min: 1, max: 20 }), add: fc.tuple(count, count, count) })),
       (claims) => {
@@ -58,7 +58,7 @@ test("no waiting level is skipped more often than the rule allows, and no claim 
   );
 });
 
-test("a limit in bytes cuts the claim after its first jobs, but never to nothing", () => {
+test("a limit in bytes cuts the claim after its first jobs, but never to nothing", async () => {
   const level = fc.array(fc.integer({ min: 0, max: 9 }), { maxLength: 20 });
   const passed = fc.tuple(fc.constant(0), fc.nat({ max: 9 }), fc.nat({ max: 9 }));
   const property = fc.property(
@@ -76,5 +76,5 @@ test("a limit in bytes cuts the claim after its first jobs, but never to nothing
       expect(shareWithin(max, mostBytes, waiting, before)).toEqual(shareOf(longest));
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });

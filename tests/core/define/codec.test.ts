@@ -13,16 +13,16 @@ import { noStrayRejections } from "../../support/world.ts";
 noStrayRejections();
 
 describe("codecs", () => {
-  test("any JSON value is decoded as it was encoded", () => {
-    fc.assert(
+  test("any JSON value is decoded as it was encoded", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         expect(decodeBody("json", encodeBody("json", value))).toEqual(JSON.parse(JSON.stringify(value)));
       }),
     );
   });
 
-  test("a text is decoded as it was encoded, from a string or from bytes", () => {
-    fc.assert(
+  test("a text is decoded as it was encoded, from a string or from bytes", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         expect(decodeBody("text", encodeBody("text", text))).toBe(text);
         expect(decodeBody("text", toBytes(text))).toBe(text);
@@ -32,8 +32,8 @@ describe("codecs", () => {
     expect(toText(new Uint8Array([0xef, 0xbb, 0xbf, 0x61]))).toBe("\ufeffa");
   });
 
-  test("bytes are decoded as they were encoded", () => {
-    fc.assert(
+  test("bytes are decoded as they were encoded", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect(decodeBody("bytes", encodeBody("bytes", bytes))).toEqual(bytes);
         expect(byteLength(bytes)).toBe(bytes.length);

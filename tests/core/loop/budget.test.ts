@@ -84,8 +84,8 @@ describe("a drain's budget", () => {
     expect(jobsThatFit(99, limits, nothingKept, measured)).toBe(49);
   });
 
-  test("never allows more than the caller wants or a limit permits", () => {
-    fc.assert(
+  test("never allows more than the caller wants or a limit permits", async () => {
+    await fc.assert(
       fc.property(
         fc.record({
           wanted: fc.integer({ min: 1, max: 1_000 }),

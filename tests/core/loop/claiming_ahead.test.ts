@@ -291,7 +291,7 @@ describe("verdicts if claims wait at the broker", () => {
 describe("two claims of a queue never overlap", () => {
   test("for any link, number of slots and job time", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.record({
           seed: fc.integer({ min: 1, max: 1_000_000 }),
           roundTripMs: fc.integer({ min: 0, max: 40 }),

@@ -119,7 +119,7 @@ describe("a drain on a broker that fails", () => {
 describe("any drain", () => {
   test("ends within its budget, and loses and repeats no job", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.record({
           seed: fc.integer({ min: 1, max: 1_000_000 }),
           jobs: fc.integer({ min: 0, max: 80 }),

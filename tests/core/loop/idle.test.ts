@@ -21,8 +21,8 @@ describe("the pause before the next poll", () => {
     expect(nextPollMs(50, 0, limits, true, undefined)).toBe(22_500);
   });
 
-  test("is above 0, within the limits, and never longer than until the next job is due", () => {
-    fc.assert(
+  test("is above 0, within the limits, and never longer than until the next job is due", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 10_000 }),
         fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),

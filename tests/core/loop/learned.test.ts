@@ -8,8 +8,8 @@ import { noStrayRejections, World } from "../../support/world.ts";
 noStrayRejections();
 
 describe("the queue's memo", () => {
-  test("keeps the measured figures to a thousandth, and fits the size limit", () => {
-    fc.assert(
+  test("keeps the measured figures to a thousandth, and fits the size limit", async () => {
+    await fc.assert(
       fc.property(
         fc.record({
           averageMs: fc.double({ min: 0, max: 1e9, noNaN: true }),

@@ -9,7 +9,7 @@ test("only the last time that was set counts, and the timer fires once", async (
     passMs: fc.nat({ max: 30 }),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 20 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 20 }), async (steps) => {
       const platform = new SimulatedPlatform();
       const fired: number[] = [];
       const timer = new OneTimer(platform, () => fired.push(platform.now()));

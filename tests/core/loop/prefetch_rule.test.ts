@@ -48,8 +48,8 @@ describe("the 250 ms rule, for random jobs", () => {
     ]);
   });
 
-  test("returns a whole number between 1 and the maximum", () => {
-    fc.assert(
+  test("returns a whole number between 1 and the maximum", async () => {
+    await fc.assert(
       fc.property(rounds, (played) => {
         play(played, (size) => {
           expect(Number.isInteger(size)).toBe(true);
@@ -60,8 +60,8 @@ describe("the 250 ms rule, for random jobs", () => {
     );
   });
 
-  test("never plans more work than the target, except for a single job", () => {
-    fc.assert(
+  test("never plans more work than the target, except for a single job", async () => {
+    await fc.assert(
       fc.property(rounds, (played) => {
         play(played, (size, { averageMs }) => {
           if (averageMs === undefined) return expect(size).toBe(1);
@@ -71,16 +71,16 @@ describe("the 250 ms rule, for random jobs", () => {
     );
   });
 
-  test("at most doubles the size", () => {
-    fc.assert(
+  test("at most doubles the size", async () => {
+    await fc.assert(
       fc.property(rounds, (played) => {
         play(played, (size, _, before) => expect(size).toBeLessThanOrEqual(2 * before));
       }),
     );
   });
 
-  test("increases the size only after two full claims", () => {
-    fc.assert(
+  test("increases the size only after two full claims", async () => {
+    await fc.assert(
       fc.property(rounds, (played) => {
         const rule = new AutoPrefetch();
         let full = 0;
@@ -100,8 +100,8 @@ describe("the 250 ms rule, for random jobs", () => {
     );
   });
 
-  test("asks for as many jobs as a short claim returned, and for one after an empty claim", () => {
-    fc.assert(
+  test("asks for as many jobs as a short claim returned, and for one after an empty claim", async () => {
+    await fc.assert(
       fc.property(rounds, fc.integer({ min: 0, max: 15 }), (played, got) => {
         const rule = play(played, () => {});
         const asked = rule.size();
@@ -112,8 +112,8 @@ describe("the 250 ms rule, for random jobs", () => {
     );
   });
 
-  test("keeps the average among the measured times, and moves it by 0.3 of the difference for each job", () => {
-    fc.assert(
+  test("keeps the average among the measured times, and moves it by 0.3 of the difference for each job", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.double({ min: 0, max: 1e6, noNaN: true }), { minLength: 1, maxLength: 50 }),
         (times) => {
@@ -130,8 +130,8 @@ describe("the 250 ms rule, for random jobs", () => {
     );
   });
 
-  test("reaches the wanted size within ten claims on a full queue, and keeps it", () => {
-    fc.assert(
+  test("reaches the wanted size within ten claims on a full queue, and keeps it", async () => {
+    await fc.assert(
       fc.property(fc.double({ min: 0, max: 1_000, noNaN: true }), (ms) => {
         const rule = new AutoPrefetch();
         const sizes: number[] = [];

@@ -177,7 +177,7 @@ describe("many jobs", () => {
 
   test("arrive in order, whatever their sizes", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.integer({ min: 0, max: 700_000 }), { maxLength: 12 }),
         fc.integer({ min: 1, max: 5 }),
         async (sizes, maxEnqueue) => {

@@ -10,9 +10,9 @@ class Named extends Chained {
   }
 }
 
-test("a chain has the same items as a set, in the same order", () => {
+test("a chain has the same items as a set, in the same order", async () => {
   const steps = fc.array(fc.record({ adds: fc.boolean(), at: fc.nat({ max: 9 }) }), { maxLength: 60 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const things = Array.from({ length: 10 }, (_, name) => new Named(name));
       const chain = new Chain<Named>();

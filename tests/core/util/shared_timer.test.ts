@@ -6,7 +6,7 @@ import { SharedTimer } from "../../../src/util/timers.ts";
 test("each callback runs once at its own time, unless it was cancelled", async () => {
   const plan = fc.record({ ms: fc.integer({ min: 0, max: 500 }), endAfterMs: fc.nat({ max: 600 }) });
   await fc.assert(
-    fc.asyncProperty(fc.array(plan, { maxLength: 20 }), fc.nat({ max: 50 }), async (plans, gapMs) => {
+    fc.property(fc.array(plan, { maxLength: 20 }), fc.nat({ max: 50 }), async (plans, gapMs) => {
       const platform = new SimulatedPlatform();
       const timer = new SharedTimer(platform);
       const fired: [at: number, index: number][] = [];

@@ -29,8 +29,8 @@ function delivery(of: Partial<Delivery> = {}): Delivery {
 }
 
 describe("backoff", () => {
-  test("is a whole number between 0 and the doubled base, up to the maximum", () => {
-    fc.assert(
+  test("is a whole number between 0 and the doubled base, up to the maximum", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 100_000 }),
         random,
@@ -130,8 +130,8 @@ describe("verdicts", () => {
     expect(verdictOf({ kind: "threw", error: new Refused("x") }, context).kind).toBe("dead");
   });
 
-  test("have error texts of at most 1,000 characters that are valid Unicode", () => {
-    fc.assert(
+  test("have error texts of at most 1,000 characters that are valid Unicode", async () => {
+    await fc.assert(
       fc.property(
         fc.string({ unit: "binary", maxLength: 1_500 }),
         fc.integer({ min: 1, max: 3 }),

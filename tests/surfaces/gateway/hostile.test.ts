@@ -129,7 +129,7 @@ async function expectAlive(): Promise<void> {
 test("any command, pipeline or invalid text gets a reply or an error", async () => {
   const statuses = new Map<number, number>();
   await fc.assert(
-    fc.asyncProperty(path, payload, fc.constantFrom("", "base64"), async (where, sent, encoding) => {
+    fc.property(path, payload, fc.constantFrom("", "base64"), async (where, sent, encoding) => {
       const response = await fetch(`${stage.gateway.url}${where}`, {
         method: "POST",
         headers: { ...AUTH, "upstash-encoding": encoding },
@@ -153,7 +153,7 @@ test("any command, pipeline or invalid text gets a reply or an error", async () 
 
 test("concurrent requests never get each other's replies", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 8 }), fc.nat(), async (noise, mark) => {
+    fc.property(fc.array(command, { minLength: 1, maxLength: 8 }), fc.nat(), async (noise, mark) => {
       const noisy = noise.map((one) =>
         fetch(stage.gateway.url, { method: "POST", headers: AUTH, body: JSON.stringify(one) }).then((r) =>
           r.text(),

@@ -128,7 +128,7 @@ async function expectFit(response: Response, bodiesAsked: boolean): Promise<void
 test("any method, path, header and body gets a response, and never an internal error", async () => {
   const { app, log } = open();
   await fc.assert(
-    fc.asyncProperty(request, async (one) => {
+    fc.property(request, async (one) => {
       const url = `http://127.0.0.1${one.path}${one.query}`;
       const takesBody = one.method !== "GET" && one.method !== "HEAD" && one.body !== null;
       const sent = new Request(url, {
@@ -153,7 +153,7 @@ test("any method, path, header and body gets a response, and never an internal e
 test("peek without bodies shows none", async () => {
   const { app } = open();
   await fc.assert(
-    fc.asyncProperty(body, fc.constantFrom("emails", "notes"), async (sent, queue) => {
+    fc.property(body, fc.constantFrom("emails", "notes"), async (sent, queue) => {
       const headers = { authorization: `Bearer ${TOKEN}` };
       const jobs = `http://127.0.0.1/v1/queues/${queue}/jobs`;
       for (const type of ["application/json", "application/x-ndjson"]) {
@@ -195,7 +195,7 @@ test("any options get a response, and never an internal error", async () => {
   );
   const target = fc.constantFrom("/v1/queues/emails/redrive", "/v1/queues/emails/clear", "/v1/drain");
   await fc.assert(
-    fc.asyncProperty(target, options, async (where, sent) => {
+    fc.property(target, options, async (where, sent) => {
       const answer = await app.request(`http://127.0.0.1${where}`, {
         method: "POST",
         body: sent,
@@ -216,7 +216,7 @@ test("a dead letter's reason contains nothing of an invalid body", async () => {
   await queue.open();
   let count = 0;
   await fc.assert(
-    fc.asyncProperty(body, async (sent) => {
+    fc.property(body, async (sent) => {
       count += 1;
       const job = { id: `j${count}`, body: sent, headers: {}, priority: "normal" } as const;
       await queue.enqueue(`r${count}`, [{ ...job, delayMs: 0, dedupe: false }]);

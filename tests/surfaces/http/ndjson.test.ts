@@ -61,12 +61,12 @@ describe("lines", () => {
     expect(readable(split([encoder.encode(`${"x".repeat(11)}\n`)], 10))).toEqual([[1, "(too long)"]]);
   });
 
-  test("lines may be split into any chunks, whose memory may be used again", () => {
+  test("lines may be split into any chunks, whose memory may be used again", async () => {
     const piece = fc.oneof(
       fc.constantFrom("\n", "\r\n", " ", "\t"),
       fc.string({ maxLength: 12, unit: "grapheme" }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(piece),
         fc.array(fc.nat()),

@@ -13,9 +13,9 @@ import {
 import { type FollowUp, MEMBER_HEADER } from "../../../../src/broker.ts";
 import { ackOfMember } from "../../../../src/job/groups/nesting.ts";
 
-test("the outermost job comes once and last, and no record remains", () => {
-  fc.assert(
-    fc.property(fc.infiniteStream(fc.noBias(fc.nat())), (dice) => {
+test("the outermost job comes once and last, and no record remains", async () => {
+  await fc.assert(
+    fc.property(fc.iterator(fc.noBias(fc.nat()), { minLength: Infinity }), (dice) => {
       const roll = (sides: number) => (dice.next().value as number) % sides;
       const records = new Map<string, GroupRecord>();
       /** The steps of each route, and of each queue's worker, in their order. */
