@@ -5,6 +5,7 @@
  * @module
  */
 import type { Delivery, Verdict } from "../../../src/broker.ts";
+import { UNIQUE_HEADER } from "../../../src/define/checked.ts";
 import { key, type QueueWatch, type Received, slotOf } from "./loop_checks.ts";
 import type { Machine } from "./machine.ts";
 import type { QueuePlan } from "./plan.ts";
@@ -175,6 +176,8 @@ export class TimedChecks {
     const { plan } = queue;
     const job = slotOf(queue, known)?.job;
     if (job === undefined || known.lost || known.cancelled) return;
+    // Another job may have its id, so a call by that id could run the wrong one. It waits for its lease.
+    if (UNIQUE_HEADER in known.delivery.headers) return;
     const endedAt = this.#now;
     const attempt = known.delivery.attempt;
     const backoffMs = this.#around.maxRetryMs(plan, known.delivery);
