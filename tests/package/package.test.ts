@@ -1,10 +1,12 @@
+// needs: registry
 /** Tests the data of the published package. */
 import { expect, test } from "bun:test";
 import jsr from "../../deno.json" with { type: "json" };
 import manifest from "../../package.json" with { type: "json" };
-import { DENO, denoEnv, ROOT } from "../hosts/deno/process.ts";
+import { denoEnv, ROOT } from "../hosts/deno/process.ts";
 import { copyCheckout } from "../support/checkout_copy.ts";
 import { scratch } from "../surfaces/cli/process.ts";
+import { sh } from "./installs/oldest.ts";
 
 async function lockedIn(folder) {
   const { packages } = await Bun.file(`${ROOT}/${folder}/package-lock.json`).json();
@@ -51,12 +53,18 @@ test("the package passes the checks of JSR, under a scoped name", async () => {
   await using copy = await scratch();
   await copyCheckout(copy.path);
   await Bun.write(copy.file("deno.json"), JSON.stringify({ ...jsr, name: "@scope/eddy" }));
+  // Later versions of Deno download another program for these checks.
+  await using tools = await scratch({ "package.json": '{ "allowScripts": { "deno": true } }' });
+  await sh("npm install deno@2.9.6", tools.path);
   // `deno task check` checks the types.
-  const child = Bun.spawn([DENO, "publish", "--dry-run", "--allow-dirty", "--no-check"], {
-    cwd: copy.path,
-    env: denoEnv(),
-    stdio: ["ignore", "pipe", "pipe"],
-  });
+  const child = Bun.spawn(
+    [tools.file("node_modules/.bin/deno"), "publish", "--dry-run", "--allow-dirty", "--no-check"],
+    {
+      cwd: copy.path,
+      env: denoEnv(),
+      stdio: ["ignore", "pipe", "pipe"],
+    },
+  );
   const output = await new Response(child.stderr).text();
   expect({ code: await child.exited, output }).toEqual({ code: 0, output });
   // The command line imports the user's worker by its path.
