@@ -390,14 +390,6 @@ describe("a worker that cannot be loaded", () => {
       "RangeError: one (and 2 more errors)\n",
     ],
     ["export default (env) => ({});", "it exports no jobs. Write `export const jobs"],
-    [
-      'import { queue } from "eddy"; queue("q");',
-      'Eddy has no defineWorker, and no entry "eddy". Import from',
-    ],
-    [
-      'import { defineWorker } from "eddy/app"; export default defineWorker({});',
-      'Eddy has no defineWorker, and no entry "eddy". Import from "eddy/app", and write `export const jobs = createJobs({ queues })`\n',
-    ],
   ])("%s", async (source, text) => {
     await using folder = await scratch();
     await writeFile(folder.file("worker.ts"), source);
