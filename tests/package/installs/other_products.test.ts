@@ -34,7 +34,10 @@ async function run(program: string, reply: object) {
     },
   });
   await Bun.write(folder.file("main.js"), `import { charge } from "./shop.js";\n${program}`);
-  const output = await sh("node main.js", folder.path, { SERVICE: service.url.origin });
+  // An SDK probes `localStorage`, which makes Node print a warning.
+  const output = await sh("node --no-experimental-webstorage main.js", folder.path, {
+    SERVICE: service.url.origin,
+  });
   return { lines: output.split("\n"), requests };
 }
 
