@@ -14,8 +14,6 @@
 import { AMQPClient } from "@cloudamqp/amqp-client";
 import { BaseRabbitMqBroker, type RabbitMqBrokerOptions } from "./broker.ts";
 
-export type { RabbitMqBrokerOptions } from "./broker.ts";
-
 /**
  * Two connections to RabbitMQ, one of them for publishing. The first requests open them.
  *
@@ -32,12 +30,5 @@ export class RabbitMqBroker extends BaseRabbitMqBroker {
    */
   constructor(options: RabbitMqBrokerOptions) {
     super(AMQPClient, options);
-  }
-
-  /** Also true for a broker from `openBroker`. */
-  static override [Symbol.hasInstance](value: unknown): boolean {
-    // biome-ignore lint/complexity/noThisInStatic: subclasses inherit this method
-    const target = this === RabbitMqBroker ? BaseRabbitMqBroker : this;
-    return Function.prototype[Symbol.hasInstance].call(target, value);
   }
 }
