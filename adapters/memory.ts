@@ -12,12 +12,10 @@
  * @module
  */
 
-import * as v from "valibot";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../src/broker.ts";
 import { checkedQueue, closedError } from "./kit/checked_queue.ts";
-import { callable, type Diagnostics, options } from "./kit/core.ts";
+import type { Diagnostics } from "./kit/core.ts";
 import { ALL_BUT_WAITS } from "./kit/offers.ts";
-import { checkOptions } from "./kit/options.ts";
 import { type MemoryConnection, MemoryQueue } from "./memory/queue.ts";
 import { type Instant, QueueStore } from "./memory/store.ts";
 
@@ -38,8 +36,6 @@ interface Engine {
   readonly queues: Map<string, QueueStore>;
 }
 
-const OPTIONS = options({ now: callable<() => number>(), wallNow: v.optional(callable<() => number>()) });
-
 /** A connection to queues in the memory of this process. */
 export class MemoryBroker implements Broker {
   readonly name = "memory";
@@ -51,9 +47,7 @@ export class MemoryBroker implements Broker {
   readonly #watches = new Set<() => void>();
   readonly #connection: MemoryConnection;
 
-  /** @throws {TypeError} if an option is unknown or not a function. */
-  constructor(options: MemoryBrokerOptions) {
-    const { now, wallNow = now } = checkOptions("the memory broker", OPTIONS, options);
+  constructor({ now, wallNow = now }: MemoryBrokerOptions) {
     this.#engine = { now, wallNow, queues: new Map() };
     this.#connection = {
       at: (): Instant => ({ now: this.#engine.now(), wall: this.#engine.wallNow() }),

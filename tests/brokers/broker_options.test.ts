@@ -14,7 +14,6 @@ import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 
 const MAKE: Readonly<Record<string, (options: unknown) => unknown>> = {
-  memory: (options) => new MemoryBroker(options as never),
   sqlite: (options) => new SqliteBroker(options as never),
   "sqlite's file": (options) => bunSqlite(options as never),
   redis: (options) => new RedisBroker(options as never),
@@ -42,9 +41,6 @@ function fileOf(jwt: string, seed: string): string {
 
 /** The broker, its options, and a part of the error. */
 const CASES: readonly (readonly [string, unknown, string])[] = [
-  ["memory", {}, "Missing now to use the memory broker: expected a function"],
-  ["memory", { now: 5 }, "Invalid now 5"],
-  ["memory", { now, wallNow: 5 }, "Invalid wallNow 5"],
   [
     "sqlite",
     { file: "jobs.db" },
@@ -138,11 +134,6 @@ const CASES: readonly (readonly [string, unknown, string])[] = [
     'Unknown option "retries" to use the Redis broker. Use one of redis, url, token,',
   ],
   [
-    "memory",
-    { now, random: now },
-    'Unknown option "random" to use the memory broker. Use one of now, wallNow',
-  ],
-  [
     "sqlite",
     { database: bunSqlite({ file: "jobs.db" }), busyTimeoutMs: 5 },
     'Unknown option "busyTimeoutMs" to use SQLite. Use one of database, wallNow',
@@ -216,7 +207,6 @@ const NUMBERS: readonly (readonly [string, object, string])[] = [
 
 /** The broker, valid options, and the options that may also be null. */
 const VALID: readonly (readonly [string, object, string])[] = [
-  ["memory", { now }, ""],
   ["sqlite", { database: bunSqlite({ file: "jobs.db" }) }, "wallNow"],
   ["sqlite's file", { file: "jobs.db" }, ""],
   ["redis", REDIS, "prefix sources onEvictions verifyEveryMs watchSilenceMs maxBodyBytes onWarning"],
@@ -331,12 +321,12 @@ describe("invalid options of a broker", () => {
     "%s: the times of a queue must not exceed the longest timer",
     (name) => {
       const options = {
-        memory: { now },
         sqlite: { database: bunSqlite({ file: "a" }) },
         redis: REDIS,
         nats: NATS,
       };
-      const broker = MAKE[name]?.(options[name as "memory"]) as Broker;
+      const broker =
+        name === "memory" ? new MemoryBroker({ now }) : (MAKE[name]?.(options[name as "nats"]) as Broker);
       const settings = { leaseMs: 30_000, requestTimeoutMs: 5_000, dedupeWindowMs: 60_000 };
       expect(() => broker.queue("q", { ...settings, requestTimeoutMs: LONGEST_MS + 1 })).toThrow(
         `requestTimeoutMs is ${LONGEST_MS + 1}; it must be at most ${LONGEST_MS}`,
