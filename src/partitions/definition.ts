@@ -22,7 +22,7 @@ export function definitionIn(
     log: log && logIn(partition, log),
     listeners: listeners.map((listener) => listenerIn(partition, listener)),
     onError: onError && ((error, where) => onError(error, { ...where, partition })),
-    schedules: partition === list.first ? schedules : schedules?.withoutDeclared?.(),
+    schedules: partition === list.first ? schedules : schedules?.withoutDeclared(),
   };
   return own;
 }

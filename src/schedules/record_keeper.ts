@@ -52,7 +52,7 @@ export class RecordKeeper implements ScheduleKeeper {
   /** Needs no claim of its own, because pages can wait for the next poll. */
   claimed(records: RecordSummary | undefined, host: ScheduleHost): number {
     const { platform, log } = this.context;
-    if (records?.dueInMs !== 0) host.caughtUp?.();
+    if (records?.dueInMs !== 0) host.caughtUp();
     if (records?.dueInMs !== 0 || this.isBusy || platform.now() < this.retryAt) return Infinity;
     void this.work(host, async () => {
       const due = await this.send("readRecords", () => this.#queue.readRecords({ kind: "due" }));
@@ -78,7 +78,7 @@ export class RecordKeeper implements ScheduleKeeper {
     try {
       await work();
       this.#failures = 0;
-      host.caughtUp?.();
+      host.caughtUp();
     } catch (error) {
       this.#failed(host, asError(error));
     }
@@ -106,16 +106,16 @@ export class RecordKeeper implements ScheduleKeeper {
    * some stay due, because a single claim can bring more work than one sweep does.
    */
   protected readonly sweep = (first: RecordPage): Promise<boolean> =>
-    this.#host?.serially?.(() => this.#sweep(first)) ?? this.#sweep(first);
+    this.#host?.serially(() => this.#sweep(first)) ?? this.#sweep(first);
 
   async #sweep(first: RecordPage): Promise<boolean> {
     const { platform, log, budget } = this.context;
     const [queue, send, keepDoneMs] = [this.#queue, this.send, this.#host?.keepDoneMs];
-    const dropped = (id: string, message: string): void => this.#host?.dropped?.(id, message);
+    const dropped = (id: string, message: string): void => this.#host?.dropped(id, message);
     for (let [due, sweeps] = [first, 1]; ; sweeps += 1) {
       const deps = { queue, send, platform, now: platform.wallNow(), keepDoneMs, log, dropped };
       if (!(await tendBlockers(deps, due.records))) return false;
-      const hasMoreDead = await this.#host?.trimDead?.(queue, send, due.records);
+      const hasMoreDead = await this.#host?.trimDead(queue, send, due.records);
       if (!(await sweepDue(deps, due))) return false;
       const mayHaveMore = hasMoreDead || due.records.some((one) => isOfRuns(one) && one.name !== TRIM_RECORD);
       if (budget === undefined || !mayHaveMore || sweeps === MAX_DRAIN_SWEEPS) return true;
@@ -129,7 +129,7 @@ export class RecordKeeper implements ScheduleKeeper {
     const isWrite = verb === "writeRecords";
     // A read is of no use without a request for the write that follows.
     const reserved = requests + (isWrite ? 0 : 1);
-    const canWait = !isWrite && (this.#hasWritten || verb === "find") && !this.#host?.goesFirst?.(reserved);
+    const canWait = !isWrite && (this.#hasWritten || verb === "find") && !this.#host?.goesFirst(reserved);
     this.#hasWritten ||= isWrite || verb === "deleteDead";
     const release = budget?.reserveForSchedules(reserved, canWait);
     if (budget !== undefined && release === undefined) throw new Stopped();

@@ -23,7 +23,7 @@ export function withSchedulesWhileUsed(
 ): WorkerDefinition {
   const { schedules } = definition;
   if (schedules === undefined) return definition;
-  const undeclared = schedules.withoutDeclared?.() ?? schedules;
+  const undeclared = schedules.withoutDeclared();
   let uses: (boolean | undefined)[] | undefined;
   const keep: typeof schedules.keep = async (queue, context, requestTimeoutMs) => {
     if (uses === undefined || uses.includes(undefined))
