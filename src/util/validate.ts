@@ -137,8 +137,8 @@ export function wholeText(from: number, to = Number.MAX_SAFE_INTEGER, what = "a 
 }
 
 /** A schema for whole milliseconds that a timer can be set to. */
-export function milliseconds(from: number, to = LONGEST_TIMER_MS) {
-  return whole(from, to, "whole milliseconds");
+export function milliseconds(from: number) {
+  return whole(from, LONGEST_TIMER_MS, "whole milliseconds");
 }
 
 /** A schema for `true` or `false`. */
@@ -287,20 +287,13 @@ export function kindOf(value: unknown): string {
  * Checks the names of options, but not their values.
  *
  * @param what is what cannot be done: "use SQLite".
- * @throws {InvalidOptionError} unless these options, or this `group` of them, have known names only.
+ * @throws {InvalidOptionError} unless these options have known names only.
  */
-export function assertKnownFields(
-  what: string,
-  group: string,
-  value: unknown,
-  known: ReadonlySet<string>,
-): void {
+export function assertKnownFields(what: string, value: unknown, known: ReadonlySet<string>): void {
   const names = [...known];
-  if (!isRecord(value)) {
-    throw invalid(group || "options", value, `to ${what}`, `expected ${anObjectOf(names)}`);
-  }
+  if (!isRecord(value)) throw invalid("options", value, `to ${what}`, `expected ${anObjectOf(names)}`);
   const unknown = Object.keys(value).find((name) => !known.has(name));
   if (unknown === undefined) return;
   const name = isPlain(unknown) ? unknown : "…";
-  throw unknownOption(group === "" ? name : `${group}.${name}`, `to ${what}`, didYouMean(unknown, names));
+  throw unknownOption(name, `to ${what}`, didYouMean(unknown, names));
 }

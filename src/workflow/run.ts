@@ -71,7 +71,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
   const untilSignal = (method: string, name: string, options: WaitOptions): number | undefined => {
     const purpose = purposeOf(method, name);
     if (!isJobId(storedId(name))) throw invalid("name", name, purpose, "expected a shorter text");
-    assertKnownFields(`wait for ${name}`, "", options, WAIT_FIELDS);
+    assertKnownFields(`wait for ${name}`, options, WAIT_FIELDS);
     return timeoutOf(options.timeout, purpose);
   };
   const planJob = (queue: QueueRef, body: unknown, options: EnqueueOptions): OutboxJob => {
@@ -138,7 +138,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
     ): Promise<unknown> {
       const purpose = purposeOf("invoke", name);
       if ("id" in options) throw invalid("id", options.id, purpose, "a child gets a new id. Leave it out");
-      assertKnownFields(`invoke ${name}`, "", options, INVOKE_FIELDS);
+      assertKnownFields(`invoke ${name}`, options, INVOKE_FIELDS);
       if (undo !== undefined && typeof undo !== "function")
         throw invalid("undo", undo, purpose, "expected a function");
       const job = planJob(queue, body, options);

@@ -55,7 +55,7 @@ export function workersLimits(
   if (byPlan === undefined) refuse("plan", String(plan), 'Use "free" or "paid"');
   const cpuMs = trigger === "alarm" ? OBJECT_CPU_MS : byPlan.cpuMs;
   const limits = { wallMs: WALL_MS[trigger], ...byPlan, cpuMs };
-  assertKnownFields("set the limits of a Worker", "", own, new Set(Object.keys(limits)));
+  assertKnownFields("set the limits of a Worker", own, new Set(Object.keys(limits)));
   for (const [field, value] of Object.entries(own)) {
     if (value === undefined) continue;
     if (!Number.isSafeInteger(value) || value < 1)
