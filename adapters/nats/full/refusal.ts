@@ -56,12 +56,8 @@ export function refusalOf(verb: string, stream: string, description: string): Br
   return new StreamFullError(verb, limit, `${why}. ${message}. ${fix}`);
 }
 
-/** Returns the limit that a stream would exceed with so many more bytes and messages. */
-export function exceededLimit(
-  { config, state }: StreamInfo,
-  bytes: number,
-  messages = 1,
-): StreamLimit | undefined {
-  if (config.max_msgs > 0 && state.messages + messages > config.max_msgs) return "max_msgs";
+/** Returns the limit that a stream would exceed with one more message of this size. */
+export function exceededLimit({ config, state }: StreamInfo, bytes: number): StreamLimit | undefined {
+  if (config.max_msgs > 0 && state.messages >= config.max_msgs) return "max_msgs";
   return config.max_bytes > 0 && state.bytes + bytes >= config.max_bytes ? "max_bytes" : undefined;
 }
