@@ -24,10 +24,6 @@ export class Chain<T extends Chained> {
     return this.#size;
   }
 
-  has(link: T): boolean {
-    return link.chain === this;
-  }
-
   /** Adds it at the end. */
   add(link: T): void {
     link.chain = this;
