@@ -13,7 +13,6 @@ export {
   type Diagnostics,
   type Finding,
   failed,
-  isScratchName,
   ok,
   skipped,
   warning,
