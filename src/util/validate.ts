@@ -162,7 +162,7 @@ export function having<T>(method: keyof T & string, expected: string) {
   );
 }
 
-/** Schemas for what a worker, a drain, a producer and the HTTP app run on. */
+/** Schemas for what a worker, a drain and the HTTP app run on. */
 export const PORTS = {
   broker: having<Broker>("queue", "a broker, such as new RedisBroker({ url, token })"),
   platform: having<Platform>("setTimer", "a platform, such as bunPlatform()"),
