@@ -79,7 +79,8 @@ describe("without the optional packages", () => {
       body.includes("app.route("),
     );
     await project.write({ "mounted.ts": mounted?.body ?? "" });
-    const flags = "--noEmit --strict --skipLibCheck --module nodenext --allowImportingTsExtensions";
+    const flags =
+      "--noEmit --strict --skipLibCheck --module nodenext --types node --allowImportingTsExtensions";
     expect(await project.run(`tsc ${flags} index.ts mounted.ts; bun mounted.ts`)).toBe("201\n");
   });
 
