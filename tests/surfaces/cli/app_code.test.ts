@@ -73,6 +73,7 @@ test.each([
     "No key,No key",
   ],
   ["a CommonJS name that Node does not find", 'import { name } from "./src/old.cjs";', "name", "old"],
+  ["eddy/workers", 'import * as workers from "eddy/workers";', "workers.createJobs === createJobs", "true"],
   ["import.meta.main", "", "import.meta.main", "false"],
   ["all of import.meta", "const { url } = import.meta;", 'url.split("/").pop()', "worker.ts"],
 ])("%s", async (_, imports, value, printed) => {
