@@ -10,7 +10,7 @@ import { PROJECT_BUN, runOnProjectBun } from "./project_bun.ts";
 
 const runtime = "Bun" in globalThis ? "bun" : "Deno" in globalThis ? "deno" : "node";
 
-// An older Node may be unable to load the program, so this cannot wait for the app's own check.
+// An older Node may be unable to load the program, so this check comes before its import.
 const isTooOld = runtime === "node" && Number.parseInt(process.versions.node, 10) < 26;
 
 if (isTooOld && existsSync(PROJECT_BUN)) {

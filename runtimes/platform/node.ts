@@ -6,9 +6,6 @@
 import type { Platform } from "../../src/platform.ts";
 import { processPlatform } from "./process.ts";
 
-/** The oldest supported major version. */
-export const OLDEST_NODE: number = 26;
-
 /**
  * Creates the Platform for a Node process.
  *

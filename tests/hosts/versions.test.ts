@@ -120,24 +120,11 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
   });
 });
 
-describe("an older Node", async () => {
+test("the command refuses an older Node", async () => {
   const older = await install("node", "24.21.0");
   // The folder has no Bun to take over.
-  const run = (...args: string[]) => new RunningCommand([older, ...args], { cwd: `${ROOT}/dist` }).ended();
-
-  test("is refused by the command", async () => {
-    const { code, err } = await run("runtimes/main.js", "stats");
-    expect(err).toMatch(
-      /^Eddy needs Node 26 or later, Bun or Deno\. This is Node 24.+\n.+`npm install node`/,
-    );
-    expect(code).toBe(1);
-  });
-
-  test("is refused by an app", async () => {
-    const app = `import { createJobs, queue } from "eddy/app";
-      await createJobs({ broker: "memory:" }).enqueue(queue("mails"), 1);`;
-    const { code, err } = await run("--input-type=module", "--eval", app);
-    expect(err).toContain("Eddy needs Node 26 or later. This is Node 24");
-    expect(code).toBe(1);
-  });
+  const command = new RunningCommand([older, "runtimes/main.js", "stats"], { cwd: `${ROOT}/dist` });
+  const { code, err } = await command.ended();
+  expect(err).toMatch(/^Eddy needs Node 26 or later, Bun or Deno\. This is Node 24.+\n.+`npm install node`/);
+  expect(code).toBe(1);
 });

@@ -3,16 +3,13 @@
  *
  * @module
  */
-
-import process from "node:process";
-import { NotSupportedError } from "../../../src/errors.ts";
 import type { Platform, PlatformLimits } from "../../../src/platform.ts";
 import { openSqlite as openBunSqlite } from "../../brokers/bun_sqlite.ts";
 import { openSqlite } from "../../brokers/node_sqlite.ts";
 import { type OpenBroker, openBrokerWith } from "../../brokers/open.ts";
 import { bunPlatform } from "../../platform/bun.ts";
 import { denoPlatform } from "../../platform/deno.ts";
-import { nodePlatform, OLDEST_NODE } from "../../platform/node.ts";
+import { nodePlatform } from "../../platform/node.ts";
 import { hostVariable, isOnSupabase } from "../../platform/process/deployment.ts";
 import { DRAIN_MS } from "../host.ts";
 import { commandHooks } from "./command_hooks.ts";
@@ -34,11 +31,6 @@ const globals = globalThis as unknown as Globals;
 
 export function detectRuntime(): { readonly platform: Platform; readonly openBroker: OpenBroker } {
   const isBun = "Bun" in globalThis;
-  // On Node 22, one job's async context would reach the others.
-  if (!isBun && !globals.Deno && Number.parseInt(process.versions.node, 10) < OLDEST_NODE)
-    throw new NotSupportedError(
-      `Eddy needs Node ${OLDEST_NODE} or later. This is Node ${process.versions.node}`,
-    );
   const platform = isBun ? bunPlatform() : globals.Deno ? denoPlatform() : nodePlatform();
   return {
     platform: { ...platform, limits: { ...platform.limits, ...hostLimits() } },

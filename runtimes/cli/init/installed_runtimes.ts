@@ -7,11 +7,10 @@ import { execFile } from "node:child_process";
 import { delimiter } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
-import { OLDEST_NODE } from "../../platform/node.ts";
 
 /** Arguments that print something of a runtime that can run a worker, and otherwise `undefined`. */
 const PROBES = {
-  node: ["-p", `parseInt(process.versions.node) >= ${OLDEST_NODE} || undefined`],
+  node: ["-p", "parseInt(process.versions.node) >= 26 || undefined"],
   bun: ["--version"],
   deno: ["--version"],
 } as const;
