@@ -100,7 +100,10 @@ type FetchBudgetMethod = "untilFetchFits" | "takeFetch" | "countRedirect" | "not
 export interface BudgetView
   extends View<DrainBudget, BudgetGetter | BudgetMethod | keyof Budget<QueueState>> {
   readonly time: View<TimeBudget, "beginOpening">;
-  readonly requests: View<RequestBudget, "has" | "keptForLeases" | ReserveMethod | FetchBudgetMethod>;
+  readonly requests: View<
+    RequestBudget,
+    "has" | "keptForLeases" | "paysForCalls" | ReserveMethod | FetchBudgetMethod
+  >;
   readonly connections: View<Connections, "run" | "onAborted">;
   readonly waiting: View<WaitPolicy, "waitsForDelay" | "countPoll">;
   readonly costsOf: (queue: QueueView) => View<JobCosts>;
