@@ -4,7 +4,6 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { get } from "node:http";
 import { buffer } from "node:stream/consumers";
 import * as zlib from "node:zlib";
-import { ROOT } from "../../hosts/inside/process.ts";
 import { sh } from "../../package/installs/oldest.ts";
 import { sized } from "../../support/sized.ts";
 import { IMPORT_EDDY, RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
@@ -30,10 +29,10 @@ const service = Bun.serve({
 });
 afterAll(() => service.stop(true));
 
-const from = (name) => JSON.stringify(Bun.resolveSync(name, ROOT));
+const from = (name) => JSON.stringify(Bun.resolveSync(name, import.meta.dir));
 const ADAPTERS = {
-  bun: `import { getConnInfo, upgradeWebSocket } from ${from("hono/bun")};`,
-  deno: `import { getConnInfo, upgradeWebSocket } from ${from("hono/deno")};`,
+  bun: `import { getConnInfo, upgradeWebSocket } from ${from("@hono/bun")};`,
+  deno: `import { getConnInfo, upgradeWebSocket } from ${from("@hono/deno")};`,
   node: `import { getConnInfo } from ${from("@hono/node-server/conninfo")};
     const upgradeWebSocket = () => (c) => c.text("No WebSocket", 426);`,
 };
