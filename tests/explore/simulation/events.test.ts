@@ -4,10 +4,10 @@ import { expect, test } from "bun:test";
 import { generatePlan } from "./generate.ts";
 import { type Played, play } from "./world.ts";
 
-test("a few hundred worlds contain every kind of event", async () => {
+test("1,800 worlds contain every kind of event", async () => {
   const sum = new Map<string, number>();
   const add = (name: string, count: number) => sum.set(name, (sum.get(name) ?? 0) + count);
-  for (let seed = 1; seed <= 900; seed += 1) {
+  for (let seed = 1; seed <= 1_800; seed += 1) {
     const { tally, starts, violation }: Played = await play(generatePlan(seed));
     expect(violation).toBeUndefined();
     add("starts", starts);
