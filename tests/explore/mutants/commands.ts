@@ -112,7 +112,7 @@ export const COMMANDS: readonly Mutant[] = [
     file: "src/util/validate.ts",
     search: "if (unknown === undefined) return;",
     replace: "if (known.size > 0) return;",
-    tests: ["tests/core/util/validate.test.ts"],
+    tests: ["tests/core/worker/handlers.test.ts"],
   },
   {
     name: "options-are-no-list",
