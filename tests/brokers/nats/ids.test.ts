@@ -37,6 +37,15 @@ describe.each(sized(["2.10"], ["2.10", "newest"]))("ids on nats-server %s", (ver
     await until("the window has passed", async () => !(await isDuplicate()));
   }
 
+  test("a request that is repeated after its job's cancel leaves the id free", async () => {
+    const queue = await nats.open(crypto.randomUUID());
+    await queue.enqueue("request", [own("a")]);
+    expect(await queue.cancel("a")).toBe("ready");
+    expect(await queue.enqueue("request", [own("a")])).toMatchObject([{ duplicate: false }]);
+    expect(await queue.find("a")).toBeUndefined();
+    expect(await areDuplicates(queue, "a")).toEqual([false]);
+  });
+
   test("a waiting job keeps its id until the window after its end", async () => {
     const [producer, worker] = [await nats.open("window", SHORT), await nats.open("window", SHORT)];
     await put(producer, own("waits"), own("dies"));
