@@ -1,4 +1,4 @@
-// needs: redis, nats, linux
+// needs: redis, nats, postgres, linux
 /** Runs a mutant of the core, of an adapter and of the HTTP API. A release runs all mutants. */
 import { expect, test } from "bun:test";
 import { isInSlice, sized } from "../../support/sized.ts";

@@ -23,7 +23,7 @@ export const SCHEDULES: readonly Mutant[] = [
     file: "src/worker/handlers.ts",
     search: "if (isSchedule(job.delivery)) {",
     replace: "if (isSchedule(job.delivery) && job.delivery.attempt === 1) {",
-    tests: [CASES],
+    tests: ["tests/upgrades/stored/schedules_as_jobs.test.ts"],
   },
   {
     name: "older-workers-keep-schedules",
