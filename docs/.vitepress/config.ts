@@ -71,7 +71,7 @@ export default defineConfig({
     logo: "/icon.svg",
     nav: [
       { text: "Guide", link: "/guide/start" },
-      { text: "API reference", link: "/api/eddy" },
+      { text: "API reference", link: "/api/eddy/app" },
     ],
     sidebar: groups.map(({ text, items }, index) => ({
       text,

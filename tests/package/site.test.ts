@@ -51,7 +51,7 @@ test(
     );
     const site = new Map<string, SitePage>();
     for (const file of files) site.set(`/${file}`, await read(file));
-    expect([...site.keys()]).toContain("/api/eddy.html");
+    expect([...site.keys()]).toContain("/api/eddy/app.html");
     const broken: string[] = [];
     for (const [from, { links }] of site) {
       for (const link of links) {
