@@ -12,7 +12,6 @@ import { changedRateCases } from "./cases/changed_rates.ts";
 import { childCases } from "./cases/children.ts";
 import { claimCases } from "./cases/claim.ts";
 import { commitCases } from "./cases/commit.ts";
-import { deleteDeadCases } from "./cases/delete_dead.ts";
 import { enqueueCases } from "./cases/enqueue.ts";
 import { exchangeCases } from "./cases/exchange.ts";
 import { groupCases } from "./cases/groups.ts";
@@ -29,6 +28,7 @@ import { limitCases } from "./cases/limits.ts";
 import { movingCases } from "./cases/moving.ts";
 import { orderCases } from "./cases/order.ts";
 import { recordCases } from "./cases/records.ts";
+import { refCases } from "./cases/refs.ts";
 import { replacesDoneCases } from "./cases/replaces_done.ts";
 import { reusedIdCases } from "./cases/reused_ids.ts";
 import { settleCases } from "./cases/settle.ts";
@@ -67,7 +67,7 @@ export const cases: readonly ConformanceCase[] = [
   ...urgentSignalCases,
   ...replacesDoneCases,
   ...keyedIdCases,
-  ...deleteDeadCases,
+  ...refCases,
   ...lifeCases,
   ...movingCases,
 ];

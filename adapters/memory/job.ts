@@ -34,3 +34,12 @@ export function stateOf({ place, dueAt }: MemoryJob, now: number): Exclude<JobSt
   if (place === "delayed" || place === "paced") return dueAt > now ? "delayed" : "ready";
   return place === "dead" ? "dead" : "ready";
 }
+
+/** A retry, a death and a redrive each give the job a new position. */
+export function refOf({ position, id }: MemoryJob, state: JobState): string {
+  return `${position}-${state}-${id}`;
+}
+
+export function idInRef(ref: string): string {
+  return ref.split("-").slice(2).join("-");
+}

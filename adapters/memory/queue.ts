@@ -1,7 +1,6 @@
 import type {
   BrokerLimits,
   BrokerQueue,
-  CancelOptions,
   ClaimReply,
   ClaimRequest,
   ClearedState,
@@ -26,6 +25,7 @@ import type {
   RecordPage,
   RecordQuery,
   RecordWrite,
+  RefAction,
   RenewResult,
   Settlement,
   SettleResult,
@@ -54,7 +54,6 @@ export class MemoryQueue implements BrokerQueue {
   readonly name: string;
   readonly limits: BrokerLimits;
   readonly peeksSignals = true;
-  readonly cancelsAll = true;
   readonly #store: QueueStore;
   readonly #connection: MemoryConnection;
   readonly #windowMs: number;
@@ -177,26 +176,29 @@ export class MemoryQueue implements BrokerQueue {
       : this.#store.find(id, states, this.#connection.at(), newestFirst);
   }
 
-  async cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
+  async cancel(id: string): Promise<JobState | undefined> {
     const at = this.#connection.at();
     const cancelNext = () => this.#changePending(id, "cancel") ?? this.#store.cancel(id, at.now);
     const was = cancelNext();
-    while (all && (this.#store.find(id, UNFINISHED, at) ?? this.#groupHolding(id))) cancelNext();
+    while (this.#store.find(id, UNFINISHED, at) ?? this.#groupHolding(id)) cancelNext();
     return was;
   }
 
-  async deleteDead(id: string): Promise<boolean> {
-    return this.#store.cancel(id, this.#connection.at().now, ["dead"]) === "dead";
+  async findRefs(refs: readonly string[]): Promise<readonly PeekedJob[]> {
+    return this.#store.findRefs(refs, this.#connection.at());
+  }
+
+  async changeRefs(action: RefAction, refs: readonly string[]): Promise<readonly string[]> {
+    const { now } = this.#connection.at();
+    return refs.filter((ref) => this.#store.changeRef(action, ref, now));
   }
 
   async forget(id: string): Promise<boolean> {
     return this.#store.forget(id, this.#connection.at().now);
   }
 
-  async runNow(id: string, ifDueAt?: number): Promise<JobState | undefined> {
-    const at = this.#connection.at();
-    if (ifDueAt !== undefined && this.#store.find(id, ["delayed"], at)?.dueAt !== ifDueAt) return undefined;
-    return this.#changePending(id, "runNow") ?? this.#store.runNow(id, at.now);
+  async runNow(id: string): Promise<JobState | undefined> {
+    return this.#changePending(id, "runNow") ?? this.#store.runNow(id, this.#connection.at().now);
   }
 
   async signal(

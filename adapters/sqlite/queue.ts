@@ -1,7 +1,6 @@
 import type {
   BrokerLimits,
   BrokerQueue,
-  CancelOptions,
   ClaimReply,
   ClaimRequest,
   ClearedState,
@@ -26,6 +25,7 @@ import type {
   RecordPage,
   RecordQuery,
   RecordWrite,
+  RefAction,
   RenewResult,
   Settlement,
   SettleResult,
@@ -40,9 +40,10 @@ import { isEnd } from "../kit/job_listeners.ts";
 import { looseLimits } from "../kit/offers.ts";
 import { cancelJob, cancelUnfinished } from "./admin/cancel.ts";
 import { type FoundRow, findJob, newestJob } from "./admin/find.ts";
-import { overdueIn, peekedJobOf, peekJobs, sizesOf } from "./admin/inspect.ts";
+import { foundJobOf, overdueIn, peekJobs, sizesOf } from "./admin/inspect.ts";
 import { belowLast, clearRelatives, clearSlice, drawLine, redriveSlice, runJobNow } from "./admin/manage.ts";
 import { moveIn, moveOut } from "./admin/move.ts";
+import { changeRefs, jobOfRef } from "./admin/refs.ts";
 import { isSearch, searchJobs } from "./admin/search.ts";
 import { Slices } from "./admin/slices.ts";
 import type { SqliteConnection } from "./connection/connection.ts";
@@ -68,6 +69,7 @@ import { clearDone, countDone, forgetDone } from "./tables/done.ts";
 import { addToHistory, historyOf } from "./tables/history.ts";
 import { oversizedIn, type SmallerVerdict, smallerVerdicts } from "./tables/oversized.ts";
 import { readRecords, recordSummary, writeRecords } from "./tables/records.ts";
+import { refOf } from "./tables/rows.ts";
 import { type Statements, Tables } from "./tables/statements.ts";
 
 /** The largest body, if the driver allows it. */
@@ -88,7 +90,6 @@ const FULL: QueueOverview["full"] = {
 export class SqliteQueue implements BrokerQueue {
   readonly name: string;
   readonly peeksSignals = true;
-  readonly cancelsAll = true;
   readonly publish?: NonNullable<BrokerQueue["publish"]>;
   #limits: BrokerLimits;
   readonly #connection: SqliteConnection;
@@ -274,32 +275,49 @@ export class SqliteQueue implements BrokerQueue {
       const group = states.includes("delayed") && groupHolding(tables, this.name, id, now);
       if (group) return shownPending(group);
       const found = (newestFirst ? newestJob : findJob)(tables, id, states, now);
-      return (
-        found && peekedJobOf(tables, { ...found, row: tables.sql.mailboxes.withSignals(found.row) }, true)
-      );
+      return found && foundJobOf(tables, found, true);
     });
   }
 
-  async cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
-    const isPending = await this.#changePending("cancel", id);
-    const state = isPending ? "delayed" : await this.#cancelStored(id, ALL_STATES, all);
-    while (all && (await this.#changePending("cancel", id)));
+  async cancel(id: string): Promise<JobState | undefined> {
+    const state = (await this.#changePending("cancel", id)) ? "delayed" : await this.#cancelStored(id);
+    while (await this.#changePending("cancel", id));
     if (state !== undefined) this.#notify(id, true);
     return state;
   }
 
-  async #cancelStored(id: string, states: readonly JobState[], all = false): Promise<JobState | undefined> {
-    const found = await this.#withJob("cancel", id, states, (tables, found, now) => {
+  async #cancelStored(id: string): Promise<JobState | undefined> {
+    const found = await this.#withJob("cancel", id, ALL_STATES, (tables, found, now) => {
       cancelJob(tables, found, now);
-      if (all) cancelUnfinished(tables, id, now);
+      cancelUnfinished(tables, id, now);
       return found;
     });
     if (found?.state === "held") this.#watchers.checkHeld(this.#number);
     return found?.state;
   }
 
-  async deleteDead(id: string): Promise<boolean> {
-    return (await this.#cancelStored(id, ["dead"])) === "dead";
+  async findRefs(refs: readonly string[], withBodies: boolean): Promise<readonly PeekedJob[]> {
+    return this.#read("find", (tables, now) =>
+      refs
+        .flatMap((ref) => jobOfRef(tables, ref, now) ?? [])
+        .map((job) => foundJobOf(tables, job, withBodies)),
+    );
+  }
+
+  async changeRefs(action: RefAction, refs: readonly string[]): Promise<readonly string[]> {
+    const slices = this.#slices(action);
+    const changed: string[] = [];
+    for (let from = 0; from < refs.length;) {
+      const { read, jobs } = await slices.next(refs.length - from, (tables, now, rows) =>
+        changeRefs(tables, action, refs.slice(from, from + rows), now),
+      );
+      from += read;
+      changed.push(...jobs.map(({ row, state }) => refOf(row, state)));
+      if (action === "run" && jobs.length > 0) this.#announce();
+      if (action === "delete") for (const { row } of jobs) this.#notify(String(row.id), true);
+      if (jobs.some(({ state }) => state === "held")) this.#watchers.checkHeld(this.#number);
+    }
+    return changed;
   }
 
   async forget(id: string): Promise<boolean> {
@@ -311,15 +329,14 @@ export class SqliteQueue implements BrokerQueue {
     return found !== undefined;
   }
 
-  async runNow(id: string, ifDueAt?: number): Promise<JobState | undefined> {
-    if (ifDueAt === undefined && (await this.#changePending("runNow", id))) return "delayed";
+  async runNow(id: string): Promise<JobState | undefined> {
+    if (await this.#changePending("runNow", id)) return "delayed";
     const run = (states: readonly JobState[]) =>
-      this.#withJob("runNow", id, states, (tables, { state, row }, now) =>
-        ifDueAt === undefined || Number(row.due_at) === ifDueAt
-          ? { state, isNews: runJobNow(tables, { state, row }, now) }
-          : { state: undefined, isNews: false },
-      );
-    let found = await run(ifDueAt === undefined ? ALL_STATES : ["delayed"]);
+      this.#withJob("runNow", id, states, (tables, job, now) => ({
+        state: job.state,
+        isNews: runJobNow(tables, job, now),
+      }));
+    let found = await run(ALL_STATES);
     // Another job with this id may be delayed. See `NewJob.unique`.
     if (found?.state === "held" || found?.state === "ready") found = (await run(["delayed"])) ?? found;
     if (found?.isNews) this.#announce();

@@ -333,18 +333,14 @@ export const uniqueCases: readonly ConformanceCase[] = [
     },
   },
   {
-    name: "unique: a queue with `cancelsAll` cancels a held job and its successor in one call",
+    name: "unique: a cancel takes a held job and its successor",
     needs: ["full"],
     async run({ queue, other }) {
       await put(queue, job("a", { dedupe: true, unique: "latest" }));
       await takeOne(queue);
       await put(queue, job("a", { delayMs: LONG_MS, dedupe: true, unique: "latest" }));
-      same(await other.cancel?.("a", { all: other.cancelsAll }), "held", "the state of the first");
-      same(
-        (await other.find?.("a"))?.state,
-        other.cancelsAll ? undefined : "delayed",
-        "the job that is left",
-      );
+      same(await other.cancel?.("a"), "held", "the state of the first");
+      same(await other.find?.("a"), undefined, "the job that is left");
     },
   },
 ];

@@ -65,7 +65,12 @@ export function jobsWithId(tables: Tables, id: string, states: readonly JobState
  * Returns the job in this row if it is in one of the states. Delayed jobs that are due count as ready, and so
  * do jobs that wait for others of their key.
  */
-function jobAt({ sql }: Tables, seq: number, states: readonly JobState[], now: number): FoundRow | undefined {
+export function jobAt(
+  { sql }: Tables,
+  seq: number,
+  states: readonly JobState[],
+  now: number,
+): FoundRow | undefined {
   const row = sql.look.get(seq);
   if (row === undefined) return undefined;
   const isDue = row.state === "delayed" && Number(row.due_at) <= now;

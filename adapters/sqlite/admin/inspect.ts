@@ -68,6 +68,11 @@ export function peekJobs(
   return rows.map((row) => peekedJobOf(tables, { state, row }, withBodies, bodyBytes));
 }
 
+/** Returns a row as a lookup shows it, which is with its signals. */
+export function foundJobOf(tables: Tables, { state, row }: FoundRow, withBody: boolean): PeekedJob {
+  return peekedJobOf(tables, { state, row: tables.sql.mailboxes.withSignals(row) }, withBody);
+}
+
 /** Returns a row as users see it. Reads only as much of its body as is wanted. */
 export function peekedJobOf(
   { sql }: Tables,

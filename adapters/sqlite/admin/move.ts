@@ -80,7 +80,7 @@ function movedJob(tables: Tables, seq: number): MovedJob {
   const wait = waitInForce(tables, row);
   // A job that waits for its key has the state `held`.
   const state = row.state === "dead" || row.state === "delayed" ? row.state : "ready";
-  const { state: _, ...job } = peekedOf(row, row.body, state);
+  const { state: _, ref: _ref, ...job } = peekedOf(row, row.body, state);
   return {
     ...job,
     ...(wait && { wait }),

@@ -6,7 +6,7 @@ import type { Tables } from "../tables/statements.ts";
 const ROWS_PER_SLICE = 1000;
 
 /** The most bytes in a slice of a `clear` or `redrive`. The slice ends with the job that exceeds this. */
-const BYTES_PER_SLICE = 4 * 1024 * 1024;
+export const BYTES_PER_SLICE = 4 * 1024 * 1024;
 
 /** Runs one transaction. */
 type TransactionRunner = <T>(fn: (tables: Tables, now: number) => T) => Promise<T>;

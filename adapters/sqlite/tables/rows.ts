@@ -1,7 +1,7 @@
 /** Converts rows of the tables to jobs and deliveries. */
 import type { Delivery, JobState, PeekedJob, Priority, RawBody } from "../../../src/broker.ts";
 import { isJobId } from "../../../src/broker.ts";
-import { lowerCase } from "../../kit/core.ts";
+import { hashOf, lowerCase } from "../../kit/core.ts";
 import { priorityOf } from "../../kit/levels.ts";
 import type { SqlRow, SqlValue } from "../connection/driver.ts";
 import { tokenOf } from "../enqueue/ids.ts";
@@ -61,6 +61,7 @@ export function deliveryOf(row: SqlRow, leaseId: string): Delivery {
 export function peekedOf(row: SqlRow, body: unknown, state: JobState): PeekedJob {
   return {
     id: String(row.id),
+    ...(state === "done" ? {} : { ref: refOf(row, state) }),
     state,
     attempts: Number(row.attempts),
     enqueuedAt: Number(row.enqueued_at),
@@ -75,6 +76,14 @@ export function peekedOf(row: SqlRow, body: unknown, state: JobState): PeekedJob
     ...(typeof row.saved === "string" ? { saved: row.saved } : {}),
     ...(Array.isArray(row.signals) && { signals: row.signals }),
   };
+}
+
+/**
+ * A retry, a death and a redrive each give a job a new `seq`. The highest `seq` comes again when its row is
+ * deleted, so the time and the id tell the next job apart. The id is hashed, as other programs may write any.
+ */
+export function refOf({ seq, enqueued_at, id }: SqlRow, state: JobState): string {
+  return `${seq}-${state}-${enqueued_at}-${hashOf(String(id))}`;
 }
 
 /** Other programs may write any number. */

@@ -378,6 +378,10 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
         FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0`,
     ),
     look: onJobs(`SELECT ${LOOK} FROM eddy_jobs WHERE seq = ?`),
+    // A cancelled job whose handler may still run has `died_at` too.
+    shownBytes: onJobs(
+      `SELECT ${BYTES} FROM eddy_jobs WHERE seq = ? AND queue = ? AND (state = 'dead' OR died_at IS NULL)`,
+    ),
     body: onJobs("SELECT body FROM eddy_jobs WHERE seq = ?"),
     bodyStart: onJobs("SELECT substr(body, 1, ?) AS body FROM eddy_jobs WHERE seq = ?"),
     peekReady: select(LOOK, "eddy_ready", "level = ? AND state = 'ready'", "seq"),

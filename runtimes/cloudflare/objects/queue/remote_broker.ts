@@ -138,7 +138,6 @@ function objectQueue(
     // The object opens its queue at every call.
     opensOnEnqueue: true,
     peeksSignals: true,
-    cancelsAll: true,
     memo: undefined as string | undefined,
   };
   return wrapQueue(remote, () => ({
