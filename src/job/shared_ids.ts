@@ -53,7 +53,7 @@ async function orDoneLater(find: Find, job: PeekedJob | undefined): Promise<Peek
 
 async function nextAfter(find: Find, { state }: PeekedJob): Promise<PeekedJob | undefined> {
   const later = ALL_STATES.slice(ALL_STATES.indexOf(state) + 1);
-  return later.length === 0 ? undefined : find(later, { newestFirst: true, isFurther: true });
+  return later.length === 0 ? undefined : find(later, { newestFirst: true });
 }
 
 /** Within one millisecond, the job that has begun is the older one: it had to free the id. */

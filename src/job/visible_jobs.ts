@@ -6,61 +6,43 @@
 import {
   type BrokerQueue,
   type Delivery,
+  type FindOptions,
   type FullQueue,
   isFullQueue,
   type JobState,
   MOST_SIGNALS_LENGTH,
+  type PeekedJob,
 } from "../broker.ts";
-import { IdTakenError } from "../errors.ts";
-import { shownId } from "../names.ts";
-import { ALL_STATES, NOT_DONE } from "../port/states.ts";
+import { ALL_STATES, isUnfinished, UNFINISHED } from "../port/states.ts";
+import { changeFound, changeListed, takesRef } from "./refs.ts";
 
 export type IsVisible = (job: Pick<Delivery, "headers" | "key">) => boolean;
 
+/** Jobs move through the states in this order. So lookups in this order miss none that moves meanwhile. */
+const ROUND_OF_STATES: readonly JobState[] = ["delayed", "ready", "held", "delayed"];
+
 /**
- * Returns a queue that treats a hidden job or group as unknown. Each write first looks up the job that it
- * would change, and is sent only if that job is visible. The port has no write with such a condition.
+ * Returns a queue that treats a hidden job or group as unknown. A cancel and a `runNow` look their jobs up, and
+ * change them by their refs.
  */
 export function withVisibleJobs(queue: BrokerQueue, isVisible: IsVisible): BrokerQueue {
   if (!isFullQueue(queue)) return queue;
-  const find: typeof queue.find = async (id, states, options) => {
-    const job = await queue.find(id, states, options);
-    if (job === undefined || isVisible(job)) return job;
-    // The caller's own job may have had this id before.
-    const others = (states ?? ALL_STATES).filter((state) => state !== job.state);
-    return others.length === 0 ? undefined : find(id, others, options);
-  };
-  const hasHidden = async (id: string, state: JobState): Promise<boolean> => {
-    const oldest = await queue.find(id, [state]);
-    const job = oldest && isVisible(oldest) ? await queue.find(id, [state], { newestFirst: true }) : oldest;
-    return job !== undefined && !isVisible(job);
-  };
-  /** Writes if the visible job is in one of these states. Otherwise returns its state. */
-  const change = async (
-    id: string,
-    states: readonly JobState[],
-    write: () => Promise<JobState | undefined>,
-  ): Promise<JobState | undefined> => {
-    const job = await find(id);
-    if (job === undefined || !states.includes(job.state)) return job?.state;
-    // If the visible job ends before the write arrives, the broker takes the next one with this id.
-    if (!(await Promise.all(NOT_DONE.map((state) => hasHidden(id, state)))).includes(true)) return write();
-    const what = `Cannot change job ${JSON.stringify(shownId(id))} of queue ${queue.name}`;
-    const why =
-      "a job of another key has this id too. Use bulk with the filter key, and put the key into new ids";
-    throw new IdTakenError(`${what}: ${why}`, queue.name, [shownId(id)]);
-  };
+  const find: typeof queue.find = (id, states, options) => findWhere(queue, id, isVisible, states, options);
   const groups: typeof queue.groups = async (query) =>
     (await queue.groups(query)).filter(({ whenDone }) => !("id" in query) || isVisible(whenDone.job));
   const guarded: Partial<FullQueue> = {
     find,
     groups,
-    // Of the jobs with one id, only some may be visible.
-    cancelsAll: false,
-    cancel: (id) => change(id, NOT_DONE, () => queue.cancel(id)),
-    runNow: (id, ifDueAt) => change(id, ["delayed", "dead"], () => queue.runNow(id, ifDueAt)),
+    findRefs: async (refs, withBodies) => (await queue.findRefs(refs, withBodies)).filter(isVisible),
+    cancel: (id) => cancelWhere(queue, id, isVisible),
+    async runNow(id) {
+      for (;;) {
+        const job = (await find(id, ["delayed"])) ?? (await find(id));
+        const waits = job?.state === "delayed" || job?.state === "dead";
+        if (!waits || (await changeFound(queue, "run", job))) return job?.state;
+      }
+    },
     forget: async (id) => (await find(id, ["done"])) !== undefined && queue.forget(id),
-    deleteDead: async (id) => !(await hasHidden(id, "dead")) && queue.deleteDead(id),
     async signal(id, name, value, ...rest) {
       const job = await queue.find(id);
       if (job === undefined) {
@@ -80,4 +62,60 @@ export function withVisibleJobs(queue: BrokerQueue, isVisible: IsVisible): Broke
       return typeof member === "function" ? member.bind(queue) : member;
     },
   });
+}
+
+/** Like `find`, but passes over the jobs that are not wanted. A broker shows the oldest and newest of a state. */
+async function findWhere(
+  queue: FullQueue,
+  id: string,
+  isWanted: (job: PeekedJob) => boolean,
+  states?: readonly JobState[],
+  options?: FindOptions,
+): Promise<PeekedJob | undefined> {
+  const job = await queue.find(id, states, options);
+  if (job === undefined || isWanted(job)) return job;
+  if (job.state !== "done") {
+    const opposite = await queue.find(id, [job.state], { newestFirst: !options?.newestFirst });
+    if (opposite !== undefined && isWanted(opposite)) return opposite;
+  }
+  const others = (states ?? ALL_STATES).filter((state) => state !== job.state);
+  return others.length === 0 ? undefined : findWhere(queue, id, isWanted, others, options);
+}
+
+/** Like `cancel`, but takes only visible jobs. */
+async function cancelWhere(
+  queue: FullQueue,
+  id: string,
+  isVisible: IsVisible,
+): Promise<JobState | undefined> {
+  for (;;) {
+    const first = await findWhere(queue, id, isVisible);
+    if (first === undefined || first.state === "done") return first?.state;
+    if (!isUnfinished(first.state) || !takesRef(first)) {
+      if (await changeFound(queue, "delete", first)) return first.state;
+      continue;
+    }
+    const listed = await unfinishedWhere(queue, id, isVisible);
+    const taken = await changeListed(queue, "delete", listed);
+    if (taken.length === 0) continue;
+    // The id is free now. Jobs that have moved, or lay between the listed ones, are older than its next job.
+    const until = Math.max(...listed.map(({ enqueuedAt }) => enqueuedAt));
+    const isLeft = (job: PeekedJob): boolean => isVisible(job) && job.enqueuedAt <= until;
+    for (let job = listed[1] && (await findWhere(queue, id, isLeft, UNFINISHED)); job;) {
+      if (await changeFound(queue, "delete", job)) taken.push(job);
+      job = await findWhere(queue, id, isLeft, UNFINISHED);
+    }
+    return UNFINISHED.find((state) => taken.some((job) => job.state === state));
+  }
+}
+
+/** Returns the oldest and the newest visible job of each unfinished state, newest first. */
+async function unfinishedWhere(queue: FullQueue, id: string, isVisible: IsVisible): Promise<PeekedJob[]> {
+  const found = new Map<string | undefined, PeekedJob>();
+  for (const state of ROUND_OF_STATES) {
+    const oldest = await queue.find(id, [state]);
+    const newest = oldest && (await queue.find(id, [state], { newestFirst: true }));
+    for (const job of [oldest, newest]) if (job && isVisible(job)) found.set(job.ref, job);
+  }
+  return [...found.values()].sort((a, b) => b.enqueuedAt - a.enqueuedAt);
 }

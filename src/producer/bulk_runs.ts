@@ -19,22 +19,25 @@ import {
   type BulkAction,
   type BulkPage,
   type BulkRefusal,
+  type BulkResult,
   type RunFilter,
 } from "../job/list/types.ts";
+import { findByRef, refOfPlace } from "../job/refs.ts";
 import { readSaved } from "../job/saved.ts";
 import { storedId } from "../names.ts";
 import type { Cancellation } from "../workflow/cancellation.ts";
 import { pauseRun, restartRun, resumeRun } from "../workflow/control.ts";
 import { mayLag } from "../workflow/list/commits.ts";
 import { type FoundRuns, findRuns, matches, type PageRequest } from "../workflow/list/list.ts";
-import { directly, placeOf, unlist } from "../workflow/list/outside_changes.ts";
-import { deleteDeadLetters, REQUESTS_PER_RUN } from "../workflow/list/removal.ts";
+import { placeOf, unlist } from "../workflow/list/outside_changes.ts";
+import { REQUESTS_PER_RUN } from "../workflow/list/removal.ts";
 import { cancelJob } from "./cancel.ts";
+import { deleteFound } from "./delete.ts";
 
 /** How far the clocks of a caller and of the producers may differ, in milliseconds. */
 const CLOCK_SLACK_MS = 60_000;
 /** The number of runs that are changed at the same time. */
-const AT_ONCE = 8;
+export const RUNS_AT_ONCE = 8;
 
 export const SPARED = "it follows from an undo. To stop it, cancel it by its id";
 
@@ -73,10 +76,20 @@ export async function actOnRuns(
   const limit = Math.max(1, Math.min(page.limit, affordable));
   const isWanted = ({ state }: FoundRuns["entry"]): boolean => states.includes(state);
   const { found, cursor } = await findRuns(targets, filter, { ...page, limit }, isWanted);
+  return { ...(await actOnFound(found, action, filter, cancellation)), ...(cursor && { cursor }) };
+}
+
+/** Refuses each run that no longer matches the filter. */
+export async function actOnFound(
+  found: readonly FoundRuns[],
+  action: BulkAction,
+  filter: RunFilter,
+  cancellation: Cancellation,
+): Promise<BulkResult> {
   const refused: BulkRefusal[] = [];
   let changed = 0;
-  for (let from = 0; from < found.length; from += AT_ONCE) {
-    const some = found.slice(from, from + AT_ONCE);
+  for (let from = 0; from < found.length; from += RUNS_AT_ONCE) {
+    const some = found.slice(from, from + RUNS_AT_ONCE);
     const outcomes = await Promise.allSettled(some.map((run) => act(action, filter, run, cancellation)));
     for (const [index, outcome] of outcomes.entries()) {
       const { target, entry } = some[index] as FoundRuns;
@@ -89,7 +102,7 @@ export async function actOnRuns(
         });
     }
   }
-  return { changed, refused, ...(cursor && { cursor }) };
+  return { changed, refused };
 }
 
 /** Returns false if an earlier search has cancelled the run. */
@@ -124,10 +137,9 @@ async function act(
     if (was === undefined) throw new UnknownJobError(target.queue.name, id);
     if (was === "done" || was === "dead") throw refusal("it has ended");
   } else if (action === "delete") {
-    const job = await target.queue.find(storedId(id), ["dead"]);
-    if (job === undefined) throw refusal("it has changed meanwhile");
-    assertMeant(job);
-    await deleteDeadLetters(target, [job], directly, () => 1);
+    const job = await findByRef(target.queue, storedId(id), refOfPlace(place));
+    if (job?.state === "dead") assertMeant(job);
+    if (job?.state !== "dead" || !(await deleteFound(target, job))) throw refusal("it has changed meanwhile");
   } else if (action === "restart") await restartRun(target, id, {}, filter.until);
   else await (action === "pause" ? pauseRun : resumeRun)(target, id);
   return true;

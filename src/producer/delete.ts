@@ -1,28 +1,31 @@
 /**
- * Deletes one job or run by its id.
+ * Deletes one job or run.
  *
  * @module
  */
+import type { PeekedJob } from "../broker.ts";
 import type { FullTarget } from "../job/control_target.ts";
+import { changeFound } from "../job/refs.ts";
 import { storedId } from "../names.ts";
-import { directly } from "../workflow/list/outside_changes.ts";
-import { deleteDeadLetters, withItsRecords } from "../workflow/list/removal.ts";
+import { withItsRecords } from "../workflow/list/removal.ts";
 
-/** Deletes a job or a run in any state, with its values. Returns false if there is none. */
+/** Deletes a job or a run in any state, with its values and its id's result. Returns false if there is none. */
 export async function deleteJob(target: FullTarget, id: string): Promise<boolean> {
   const { queue } = target;
-  const job = await queue.find(storedId(id));
-  if (job === undefined) return false;
-  return withItsRecords(target, job, async () => {
-    const was = job.state === "done" ? "done" : await queue.cancel(job.id);
-    // A restarted run also has the record of its earlier end. And a job may have ended just now.
-    return (await queue.forget(job.id)) || (was !== undefined && was !== "done");
-  });
+  for (;;) {
+    const job = await queue.find(storedId(id));
+    if (job === undefined) return false;
+    const isDeleted = await deleteFound(target, job);
+    if (job.state === "done") return isDeleted;
+    // A restarted run also has the record of its earlier end.
+    if (isDeleted) return queue.forget(job.id).then(() => true);
+  }
 }
 
-/** Deletes only the oldest dead letter with this id, with its values. Returns false if there is none. */
-export async function deleteDeadLetter(target: FullTarget, id: string): Promise<boolean> {
-  const job = await target.queue.find(storedId(id), ["dead"]);
-  if (job === undefined) return false;
-  return (await deleteDeadLetters(target, [job], directly, () => 1)) > 0;
+/** Deletes exactly this job or run, with its values. Returns false if it has moved on. */
+export function deleteFound(target: FullTarget, job: PeekedJob): Promise<boolean> {
+  const { queue } = target;
+  return withItsRecords(target, job, () =>
+    job.state === "done" ? queue.forget(job.id) : changeFound(queue, "delete", job),
+  );
 }

@@ -130,7 +130,7 @@ export class RecordKeeper implements ScheduleKeeper {
     // A read is of no use without a request for the write that follows.
     const reserved = requests + (isWrite ? 0 : 1);
     const canWait = !isWrite && (this.#hasWritten || verb === "find") && !this.#host?.goesFirst(reserved);
-    this.#hasWritten ||= isWrite || verb === "deleteDead";
+    this.#hasWritten ||= isWrite || verb === "changeRefs";
     const release = budget?.reserveForSchedules(reserved, canWait);
     if (budget !== undefined && release === undefined) throw new Stopped();
     try {

@@ -25,6 +25,7 @@ export const ERRORS = {
   "no-dead-letter": [404, "none of the `ids` is a dead letter"],
   "wrong-method": [405, "the path does not support the method. `allow` lists the supported methods"],
   "id-taken": [409, "a job of another key has the id, so the job was not stored or changed"],
+  "stale-ref": [409, "the job that `ref` named has moved on, so nothing was changed"],
   "job-done": [409, "the job is done, so it cannot be cancelled or started"],
   "job-failed": [409, "the job has no result, because it is a dead letter. `failure` says why"],
   "job-cancelled": [409, "the run has no result, because it was cancelled"],

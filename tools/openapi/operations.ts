@@ -17,10 +17,11 @@ import { DRAIN_OPTIONS } from "../../src/http/routes/drain.ts";
 import { EVENTS_PARAMETERS } from "../../src/http/routes/events.ts";
 import { GROUPS_PARAMETERS } from "../../src/http/routes/groups.ts";
 import { HISTORY_PARAMETERS } from "../../src/http/routes/history.ts";
-import { DELETE_PARAMETERS, JOB_PARAMETERS, RESULT_PARAMETERS } from "../../src/http/routes/jobs.ts";
+import { CHANGE_PARAMETERS, JOB_PARAMETERS, RESULT_PARAMETERS } from "../../src/http/routes/jobs.ts";
 import { MOVE_OPTIONS } from "../../src/http/routes/move.ts";
 import {
   CLEAR_OPTIONS,
+  DELETE_OPTIONS,
   KEY_LIMIT_OPTIONS,
   LIMITS_OPTIONS,
   PAUSE_OPTIONS,
@@ -178,7 +179,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Returns a job's state and details",
     description:
-      "If several jobs have the id, it returns the newest, or one in the given `state`. For a run with a large journal, pass `calls=true` to get its calls. Read a run's `run.status`, because a cancelled run has the state `done`. The values of its calls are shown up to 100,000 characters in all.",
+      "If several jobs have the id, it returns the newest, or the one that `ref` names. If that ref is stale, the response has `isRefStale`. For a run with a large journal, pass `calls=true` to get its calls. Read a run's `run.status`, because a cancelled run has the state `done`. The values of its calls are shown up to 100,000 characters in all.",
     parameters: JOB_PARAMETERS,
     responses: { 200: response.COMPONENTS.Job },
     errors: ["not-supported"],
@@ -199,38 +200,43 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Deletes a plain job, or undoes a run. If it is running, its signal is aborted",
     description:
       "A workflow's run is not deleted. A worker undoes its steps, and the run stays as cancelled.",
+    parameters: CHANGE_PARAMETERS,
     responses: { 200: response.CHANGED_JOB },
-    errors: ["job-done", "not-supported", "run-refused", "id-taken"],
+    errors: ["job-done", "not-supported", "run-refused", "stale-ref"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/run-now": {
     id: "runJobNow",
     tag: "Jobs",
     summary: "Makes a delayed job or a dead letter ready",
     description: "For the run of a workflow, this ends its sleeps and backoffs.",
+    parameters: CHANGE_PARAMETERS,
     responses: { 200: response.CHANGED_JOB },
-    errors: ["job-done", "not-supported", "run-refused", "id-taken"],
+    errors: ["job-done", "not-supported", "run-refused", "stale-ref"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/pause": {
     id: "pauseRun",
     tag: "Jobs",
     summary: "Pauses a run. Its running steps finish, and nothing else begins",
+    parameters: CHANGE_PARAMETERS,
     responses: { 200: response.CHANGED_RUN },
-    errors: ["not-supported", "run-refused"],
+    errors: ["not-supported", "run-refused", "stale-ref"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/resume": {
     id: "resumeRun",
     tag: "Jobs",
     summary: "Resumes a paused, blocked or failed run",
+    parameters: CHANGE_PARAMETERS,
     responses: { 200: response.CHANGED_RUN },
-    errors: ["not-supported", "run-refused"],
+    errors: ["not-supported", "run-refused", "stale-ref"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/restart": {
     id: "restartRun",
     tag: "Jobs",
     summary: "Repeats an ended or blocked run, from its beginning or from the call named in `from`",
     options: RESTART,
+    parameters: CHANGE_PARAMETERS,
     responses: { 200: response.CHANGED_RUN },
-    errors: ["not-supported", "run-refused", "id-taken"],
+    errors: ["not-supported", "run-refused", "stale-ref", "id-taken"],
   },
   "GET /v1/runs": {
     id: "listRuns",
@@ -248,7 +254,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
         id: `${action}Runs`,
         tag: "Jobs",
         summary: `Applies \`${action}\` to one page of matching runs`,
-        description: `It skips runs that are not ${states.join(" or ")}. Repeat it while it returns a \`cursor\`.`,
+        description: `It skips runs that are not ${states.join(" or ")}. Repeat it while it returns a \`cursor\`. With \`queue\` and \`refs\`, it takes only those listed runs.`,
         options: RUN_ACTION_OPTIONS,
         responses: { 200: response.CHANGED_RUNS },
         errors: ["not-supported", "unknown-queue"],
@@ -259,10 +265,10 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "deleteJob",
     tag: "Jobs",
     summary: "Deletes a job or a run in any state, without running its undos",
-    description: "With `state=dead`, it deletes only the id's oldest dead letter, and spares newer jobs.",
-    parameters: DELETE_PARAMETERS,
+    description: "Without `ref`, it also deletes the id's result.",
+    parameters: CHANGE_PARAMETERS,
     responses: { 200: response.DELETED_JOB },
-    errors: ["not-supported", "id-taken"],
+    errors: ["not-supported", "stale-ref"],
   },
   "GET /v1/queues/{queue}/jobs/{id}/journal": {
     id: "getJournal",
@@ -361,10 +367,19 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Queues",
     summary: "Makes dead letters ready again",
     description:
-      "Use `ids` or `limit`, not both. Without them, all dead letters are made ready. Each id takes one request to the broker, or two for a run. If a Worker runs out of requests, the status is 503: send the `remaining` ids again.",
+      "Use one of `refs`, `ids` and `limit`. Without them, all dead letters are made ready. Each id takes one request to the broker, or two for a run. If a Worker runs out of requests, the status is 503: send the `remaining` ids again.",
     options: REDRIVE_OPTIONS,
     responses: { 200: response.REDRIVEN },
     errors: ["no-dead-letter", "not-supported", "run-refused"],
+  },
+  "POST /v1/queues/{queue}/delete": {
+    id: "deleteJobs",
+    tag: "Queues",
+    summary: "Deletes exactly the listed jobs that `refs` name",
+    description: "Unfinished runs are cancelled instead. Send the `left` refs again.",
+    options: DELETE_OPTIONS,
+    responses: { 200: response.DELETED_JOBS },
+    errors: ["not-supported"],
   },
   "POST /v1/queues/{queue}/retry-now": {
     id: "retryNow",

@@ -7,7 +7,7 @@
 
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { JOB_ID, type RawBody } from "../../broker.ts";
+import type { RawBody } from "../../broker.ts";
 import { byteLength, encodeBody, malformed } from "../../define/body.ts";
 import { isValueTooDeep, TOO_DEEP } from "../../define/json.ts";
 import type { QueueDefinition } from "../../define/queue.ts";
@@ -25,23 +25,17 @@ import {
   refuseOption,
   refuseOtherMethods,
 } from "../request.ts";
+import { REQUEST_ID } from "../request_id.ts";
 import { timedOptions } from "../times.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 
-const REQUEST_ID_HELP = "1 to 100 printable ASCII characters, without spaces or |";
-/** The ids of the jobs are made from it, so it is shorter than theirs. */
-const REQUEST_ID = v.pipe(
-  v.string(REQUEST_ID_HELP),
-  v.regex(JOB_ID, REQUEST_ID_HELP),
-  v.maxLength(100, REQUEST_ID_HELP),
-);
 const JOB = timedOptions({
   body: v.optional(v.unknown()),
   bodyBase64: v.optional(v.pipe(v.string("base64"), v.base64("base64"))),
   ...JOB_OPTIONS,
 });
 export const BATCH_OPTIONS = options({
-  requestId: v.optional(REQUEST_ID),
+  requestId: REQUEST_ID,
   jobs: v.array(JOB, "a list of jobs"),
 });
 

@@ -42,6 +42,8 @@ export type RetryFilter = JobFilter & Pick<RunFilter, "tag" | "step" | "since" |
 export interface ListedRun {
   readonly queue: string;
   readonly id: string;
+  /** Names this run until it is restarted, even if other runs have its id. */
+  readonly ref: string;
   readonly state: Status;
   /** When it was enqueued, or last restarted. */
   readonly enqueuedAt: number;
@@ -121,6 +123,15 @@ export interface BulkResult {
 export interface BulkPage extends BulkResult {
   /** Set if more runs may match. Pass it on with the same filter. */
   readonly cursor?: string | undefined;
+}
+
+/** What a call by refs returns beside its counts. */
+export interface RefResult {
+  readonly refused: readonly BulkRefusal[];
+  /** The refs that name nothing any more, because their jobs have moved on. */
+  readonly stale: readonly string[];
+  /** The refs for which the call had no time or requests left. Send them again. */
+  readonly left: readonly string[];
 }
 
 /** Adds a page to the result of the pages before it. */

@@ -1,0 +1,28 @@
+/**
+ * The options with which a request names listed jobs.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import { MAX_REFS } from "../broker.ts";
+import { Refusal } from "./request.ts";
+
+const REF_HELP = "the ref of a listed job";
+export const REF = v.pipe(v.string(REF_HELP), v.minLength(1, REF_HELP));
+
+const REFS_HELP = "a list of at most 1,000 refs of listed jobs";
+export const REFS = v.pipe(v.array(REF, REFS_HELP), v.maxLength(MAX_REFS, REFS_HELP));
+
+/** Refuses `refs` beside an option that selects jobs otherwise, and a `requestId` without `refs`. */
+export function assertRefsAlone(
+  refs: readonly string[] | undefined,
+  requestId: string | undefined,
+  others: Readonly<Record<string, unknown>>,
+): void {
+  // A caller whose refs are undefined by mistake would change all jobs.
+  if (refs === undefined && requestId !== undefined)
+    throw new Refusal(400, "invalid-option", "Use requestId only with refs");
+  const other = Object.keys(others).find((name) => others[name] !== undefined);
+  if (refs !== undefined && other !== undefined)
+    throw new Refusal(400, "invalid-option", `Use refs or ${other}, not both`);
+}
