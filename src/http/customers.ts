@@ -52,5 +52,5 @@ export function forCaller<Queue>(c: Context, queue: Queue): Queue {
 /** Returns the queue in the request's path, without the jobs that the caller may not see. */
 export async function callersTarget(c: Context, registry: QueueRegistry): Promise<ControlTarget> {
   const target = await registry.target(c.req.param("queue") ?? "");
-  return { ...target, queue: seenBy(customerOfRequest.get(c.req.raw), target.queue) };
+  return { ...target, queue: seenBy(customerOfRequest.get(c.req.raw), target.broker, target.queue) };
 }

@@ -53,6 +53,6 @@ export function visibleTo(customer: string | undefined): IsVisible {
 }
 
 /** Returns a queue of the broker whose calls by id reach no job of another customer. */
-export function seenBy(customer: string | undefined, queue: BrokerQueue): BrokerQueue {
-  return customer === undefined ? queue : withVisibleJobs(queue, visibleTo(customer));
+export function seenBy(customer: string | undefined, broker: Broker, queue: BrokerQueue): BrokerQueue {
+  return customer === undefined ? queue : withVisibleJobs(broker, queue, visibleTo(customer));
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  type Broker,
   type BrokerQueue,
   type Delivery,
   type FindOptions,
@@ -14,6 +15,9 @@ import {
   type PeekedJob,
 } from "../broker.ts";
 import { ALL_STATES, isUnfinished, UNFINISHED } from "../port/states.ts";
+import { tiesOf } from "./groups/headers.ts";
+import { cancelGroup } from "./groups/lookup.ts";
+import { openExisting } from "./open_existing.ts";
 import { changeFound, changeListed, takesRef } from "./refs.ts";
 
 export type IsVisible = (job: Pick<Delivery, "headers" | "key">) => boolean;
@@ -25,7 +29,7 @@ const ROUND_OF_STATES: readonly JobState[] = ["delayed", "ready", "held", "delay
  * Returns a queue that treats a hidden job or group as unknown. A cancel and a `runNow` look their jobs up, and
  * change them by their refs.
  */
-export function withVisibleJobs(queue: BrokerQueue, isVisible: IsVisible): BrokerQueue {
+export function withVisibleJobs(broker: Broker, queue: BrokerQueue, isVisible: IsVisible): BrokerQueue {
   if (!isFullQueue(queue)) return queue;
   const find: typeof queue.find = (id, states, options) => findWhere(queue, id, isVisible, states, options);
   const groups: typeof queue.groups = async (query) =>
@@ -34,7 +38,11 @@ export function withVisibleJobs(queue: BrokerQueue, isVisible: IsVisible): Broke
     find,
     groups,
     findRefs: async (refs, withBodies) => (await queue.findRefs(refs, withBodies)).filter(isVisible),
-    cancel: (id) => cancelWhere(queue, id, isVisible),
+    async cancel(id) {
+      const was = await cancelWhere(queue, id, isVisible);
+      const isDropped = await cancelPending(broker, queue, id, isVisible);
+      return isDropped && !isUnfinished(was) ? "delayed" : was;
+    },
     async runNow(id) {
       for (;;) {
         const job = (await find(id, ["delayed"])) ?? (await find(id));
@@ -82,7 +90,25 @@ async function findWhere(
   return others.length === 0 ? undefined : findWhere(queue, id, isWanted, others, options);
 }
 
-/** Like `cancel`, but takes only visible jobs. */
+/** Cancels the groups whose final jobs have this id and are visible. Returns true if there was one. */
+async function cancelPending(
+  broker: Broker,
+  queue: FullQueue,
+  id: string,
+  isVisible: IsVisible,
+): Promise<boolean> {
+  // A Durable Object shows the job until it has heard of the cancel from the group's queue.
+  const tried = new Set<string>();
+  for (let isCancelled = false; ;) {
+    const job = await queue.find(id, ["delayed"]);
+    const group = job && isVisible(job) ? tiesOf(job.headers).waitsFor : undefined;
+    if (group === undefined || tried.has(group.id)) return isCancelled;
+    tried.add(group.id);
+    if (await cancelGroup(await openExisting(broker, group.queue), group.id)) isCancelled = true;
+  }
+}
+
+/** Like `cancel`, but takes only visible jobs, and none that waits for its group. */
 async function cancelWhere(
   queue: FullQueue,
   id: string,
@@ -91,6 +117,7 @@ async function cancelWhere(
   for (;;) {
     const first = await findWhere(queue, id, isVisible);
     if (first === undefined || first.state === "done") return first?.state;
+    if (tiesOf(first.headers).waitsFor) return undefined;
     if (!isUnfinished(first.state) || !takesRef(first)) {
       if (await changeFound(queue, "delete", first)) return first.state;
       continue;
@@ -98,13 +125,15 @@ async function cancelWhere(
     const listed = await unfinishedWhere(queue, id, isVisible);
     const taken = await changeListed(queue, "delete", listed);
     if (taken.length === 0) continue;
-    // The id is free now. Jobs that have moved, or lay between the listed ones, are older than its next job.
-    const until = Math.max(...listed.map(({ enqueuedAt }) => enqueuedAt));
-    const isLeft = (job: PeekedJob): boolean => isVisible(job) && job.enqueuedAt <= until;
-    for (let job = listed[1] && (await findWhere(queue, id, isLeft, UNFINISHED)); job;) {
+    // The id is free now, and its next job can get the same time as a lone one. Others are older than that.
+    const newest = Math.max(...listed.map(({ enqueuedAt }) => enqueuedAt));
+    const isOld = ({ enqueuedAt }: PeekedJob): boolean =>
+      enqueuedAt < newest || (enqueuedAt === newest && listed.length > 1);
+    const next = (): Promise<PeekedJob | undefined> =>
+      findWhere(queue, id, (job) => isVisible(job) && takesRef(job) && isOld(job), UNFINISHED);
+    // These have moved since they were listed, or lay between the listed ones.
+    for (let job = await next(); job !== undefined; job = await next())
       if (await changeFound(queue, "delete", job)) taken.push(job);
-      job = await findWhere(queue, id, isLeft, UNFINISHED);
-    }
     return UNFINISHED.find((state) => taken.some((job) => job.state === state));
   }
 }

@@ -5,9 +5,9 @@
  * @module
  */
 import type { FullQueue, JobRef, PeekedJob } from "../broker.ts";
-import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import type { FullTarget } from "../job/control_target.ts";
+import { openExisting } from "../job/open_existing.ts";
 import { CHILDREN_HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
 import { readSaved, type Saved } from "../job/saved.ts";
 import { entriesOf } from "./journal/details.ts";
@@ -117,10 +117,8 @@ export class Cancellation {
   /** Resolves to undefined if the queue is gone, or the caller has no right to it. */
   #open({ broker }: FullTarget, name: string): Promise<FullQueue | undefined> {
     const open = async (): Promise<FullQueue | undefined> => {
-      const queue = broker.queue(name, { ...defaultSettings(defineQueue(name)), create: false }) as FullQueue;
       try {
-        await queue.open();
-        return queue;
+        return await openExisting(broker, name);
       } catch (error) {
         if (!(error instanceof BrokerRefusedError)) throw error;
         this.mayGoOn = true;

@@ -83,12 +83,9 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       await app.bury([101], "bob", () => "shared");
       await app.bury([4], "ada", () => "shared");
       await app.bury([5, 6]);
-      expect(await app.operator.bulk(action, ADA)).toEqual({
-        changed: 6,
-        refused: [{ queue: app.work.name, id: "shared", reason: "a job of another key has the same id" }],
-      });
-      expect(await app.runAll()).toEqual(action === "redrive" ? [0, 1, 2, 3, 5, 6] : []);
-      expect(await app.dead()).toEqual([100, 101, 4]);
+      expect(await app.operator.bulk(action, ADA)).toEqual({ changed: 7, refused: [] });
+      expect(await app.runAll()).toEqual(action === "redrive" ? numbers(7) : []);
+      expect(await app.dead()).toEqual([100, 101]);
     },
   );
 
@@ -101,58 +98,65 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     expect(await app.runAll()).toEqual(numbers(4));
   });
 
-  shared.each([
-    ["redrive", "peek", 2, true],
-    ["redrive", "redrive", 1, false],
-    ["delete", "find", 1, true],
-    ["delete", "deleteDead", 1, true],
-  ] as const)("%s does not count a dead letter that goes before a %s", async (action, verb, nth, isNamed) => {
-    let calls = 0;
-    let deleting: Promise<unknown> | undefined;
+  shared.each(["redrive", "delete"] as const)(
+    "%s spares another key's job that has just got the id",
+    async (action) => {
+      let isReplaced = false;
+      await using app = open(async (method, call) => {
+        if (method === "changeRefs" && !isReplaced) {
+          isReplaced = await app.jobs.delete(app.work, "j996");
+          await app.bury([100], "bob", () => "j996");
+        }
+        return call();
+      });
+      await app.bury(numbers(6));
+      expect(await app.operator.bulk(action, ADA)).toEqual({ changed: 5, refused: [] });
+      expect(await app.runAll()).toEqual(action === "redrive" ? [0, 1, 2, 4, 5] : []);
+      expect(await app.dead()).toEqual([100]);
+    },
+  );
+
+  test("a cancel spares another key's job that has just got the id", async () => {
+    let isReplaced = false;
     await using app = open(async (method, call) => {
-      if (method === verb && ++calls === nth) deleting = app.jobs.delete(app.work, "j996");
-      await deleting;
+      if (method === "changeRefs" && !isReplaced) {
+        isReplaced = await app.jobs.delete(app.work, "a");
+        await app.jobs.enqueue(app.work, 100, { id: "a", key: "bob" });
+      }
       return call();
     });
-    await app.bury(numbers(6));
-    expect(await app.operator.bulk(action, ADA)).toEqual({
-      changed: 5,
-      refused: isNamed ? [{ queue: app.work.name, id: "j996", reason: "it is gone" }] : [],
-    });
-    expect([await app.runAll(), await app.dead()]).toEqual([action === "redrive" ? [0, 1, 2, 4, 5] : [], []]);
+    await app.jobs.enqueue(app.work, 0, { id: "a", ...ADA });
+    expect(await app.operator.bulk("cancel", ADA)).toEqual({ changed: 0, refused: [] });
+    expect(await app.runAll()).toEqual([100]);
   });
 
-  shared("a redrive that has failed halfway goes on in order", async () => {
+  test("a cancel of ready jobs also takes one that has got its key's turn meanwhile", async () => {
+    let isGone = false;
+    await using app = open(async (method, call) => {
+      if (method === "changeRefs" && !isGone) isGone = await app.jobs.delete(app.work, "a");
+      return call();
+    });
+    for (const id of "abc") await app.jobs.enqueue(app.work, 0, { id, ...ADA });
+    expect(await app.operator.bulk("cancel", { ...ADA, state: "ready" })).toEqual({
+      changed: 2,
+      refused: [],
+    });
+    expect(await app.runAll()).toEqual([]);
+  });
+
+  test("a cancel that fails after its first page starts no job, and can be repeated", async () => {
     let calls = 0;
     await using app = open((method, call) =>
-      method === "redrive" && ++calls === 2 ? Promise.reject(new Error("Cut off")) : call(),
+      method === "changeRefs" && ++calls === 2 ? Promise.reject(new Error("Cut off")) : call(),
     );
-    await app.bury([0, 1, 2]);
-    await app.bury([100], "bob", () => "j997");
-    await app.bury([3, 4, 5]);
-    await expect(app.operator.bulk("redrive", ADA)).rejects.toThrow("Cut off");
-    expect(await app.dead()).toEqual([2, 100, 3, 4, 5]);
-    expect((await app.operator.bulk("redrive", ADA)).changed).toBe(4);
-    expect(await app.runAll()).toEqual(numbers(6));
-  });
-
-  test("a cancel that fails within a group waits for the group, starts no job and can be repeated", async () => {
-    let [calls, inFlight] = [0, 0];
-    await using app = open(async (method, call) => {
-      if (method !== "cancel") return call();
-      if (++calls === 5) throw new Error("Cut off");
-      inFlight += 1;
-      return call().finally(() => inFlight--);
-    });
     app.repair();
     await app.jobs.enqueueMany(
       app.work,
-      numbers(30).map((body) => ({ body, ...ADA })),
+      numbers(230).map((body) => ({ body, ...ADA })),
     );
-    const error = await app.operator.bulk("cancel", ADA).catch((error) => [error.message, inFlight]);
-    expect([error, calls]).toEqual([["Cut off", 0], 20]);
+    await expect(app.operator.bulk("cancel", ADA)).rejects.toThrow("Cut off");
     await app.jobs.drain({ budget: { maxWait: 0 } });
-    expect(await app.operator.bulk("cancel", ADA)).toEqual({ changed: 11, refused: [] });
+    expect(await app.operator.bulk("cancel", ADA)).toEqual({ changed: 30, refused: [] });
     expect(await app.runAll()).toEqual([]);
   });
 });

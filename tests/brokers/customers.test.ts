@@ -193,21 +193,33 @@ describe.each([
     expect(sent).toEqual(["north's"]);
   });
 
-  test("if two customers have a job with one id, each finds its own, and changes it only by key", async () => {
+  test("if two customers have a job with one id, each finds and changes only its own", async () => {
     const mails = named({ dedupeWindow: 0 }).handle((job) => job.deadLetter("Bounced"));
     const { north, south, drain } = app(mails);
     await north.enqueue(mails, "north's", { id: "1", unique: "untilStarted" });
     await drain();
     await south.enqueue(mails, "south's", { id: "1", unique: "untilStarted", delay: "1h" });
     expect(await north.find(mails, "1")).toMatchObject({ state: "dead", key: "north" });
-    for (const name of ["runNow", "cancel", "delete"]) {
-      expect(await failureOf(north[name](mails, "1"))).toBeInstanceOf(IdTakenError);
-      expect(await failureOf(south[name](mails, "1"))).toBeInstanceOf(IdTakenError);
-    }
+    expect(await north.runNow(mails, "1")).toBe("dead");
     expect(await south.find(mails, "1")).toMatchObject({ state: "delayed", key: "south" });
-    await south.bulk("cancel", { key: "south" });
+    expect(await north.cancel(mails, "1")).toBe("ready");
+    expect(await north.delete(mails, "1")).toBe(false);
+    expect(await south.find(mails, "1")).toMatchObject({ state: "delayed", key: "south" });
+    expect(await south.delete(mails, "1")).toBe(true);
     expect(await south.find(mails, "1")).toBeUndefined();
-    expect(await north.find(mails, "1")).toMatchObject({ state: "dead", key: "north" });
+  });
+
+  test("a cancel spares another customer's final job with the same id", async () => {
+    const mails = named().handle(() => {});
+    const { jobs, north, south } = app(mails);
+    const whenDone = jobFor(mails, "summary", { id: "summary" });
+    const [first] = await north.enqueueMany(mails, [{ body: 1, delay: "1h" }], { whenDone });
+    const [second] = await south.enqueueMany(mails, [{ body: 2, delay: "1h" }], { whenDone });
+    const { key } = await jobs.find(mails, "summary");
+    const [caller, own, spared] = key === "north" ? [north, first, second] : [south, second, first];
+    expect(await caller.cancel(mails, "summary")).toBe("delayed");
+    expect(await jobs.group(mails, own.group)).toBeUndefined();
+    expect(await jobs.group(mails, spared.group)).toBeDefined();
   });
 
   test("a wait for a result gets none from the id's next customer", async () => {

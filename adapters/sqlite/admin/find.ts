@@ -58,7 +58,10 @@ export function jobsWithId(tables: Tables, id: string, states: readonly JobState
   return [...(mayBeLive ? [sql.withChosenId, sql.withGeneratedId] : []), sql.deadWithId]
     .flatMap((statement) => statement.all(queue, id))
     .flatMap(({ seq }) => jobAt(tables, Number(seq), states, now) ?? [])
-    .sort((a, b) => ALL_STATES.indexOf(a.state) - ALL_STATES.indexOf(b.state));
+    .sort(
+      (a, b) =>
+        ALL_STATES.indexOf(a.state) - ALL_STATES.indexOf(b.state) || Number(a.row.seq) - Number(b.row.seq),
+    );
 }
 
 /**

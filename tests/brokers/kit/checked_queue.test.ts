@@ -48,7 +48,7 @@ function recorded(more: Partial<BrokerQueue> = {}, capabilities = []) {
 }
 
 const FULL_METHODS =
-  `sizes overview peek clear redrive pause resume find cancel forget deleteDead runNow signal
+  `sizes overview peek clear redrive pause resume find cancel forget runNow signal findRefs changeRefs
   groups changeGroup limitKey limitedKeys readRecords writeRecords`.split(/\s+/);
 const ALL = Object.fromEntries(FULL_METHODS.map((name) => [name, async () => undefined]));
 

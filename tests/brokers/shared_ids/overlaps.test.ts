@@ -29,19 +29,13 @@ const BROKERS = {
   Redis: () => redis.connect(),
   Postgres: () => postgres.connect(),
   NATS: () => onNats(),
-  "an adapter that cancels one job at a time": () =>
-    wrapped(postgres.connect(), (own) =>
-      Object.defineProperty(
-        wrapQueue(own, (original) => ({ cancel: (id) => original.cancel(id) })),
-        "cancelsAll",
-        { value: undefined },
-      ),
-    ),
 };
 
 let names = 0;
 
-function appOf(work, connect, skewMs = 0) {
+const appOf = (work, connect, skewMs = 0) => appFor(undefined, work, connect, skewMs);
+
+function appFor(customer, work, connect, skewMs) {
   const jobs = createJobs({
     queues: [work],
     log() {},
@@ -50,7 +44,17 @@ function appOf(work, connect, skewMs = 0) {
       return connect();
     },
   });
-  return Object.assign(Object.create(jobs), { [Symbol.asyncDispose]: () => jobs.close() });
+  const caller = customer === undefined ? jobs : jobs.for(customer);
+  const own = {
+    enqueue: caller.enqueue,
+    enqueueMany: caller.enqueueMany,
+    cancel: caller.cancel,
+    delete: caller.delete,
+  };
+  const calls = Object.entries(own).map(([name, call]) => [name, { value: call.bind(caller) }]);
+  return Object.assign(Object.create(jobs, Object.fromEntries(calls)), {
+    [Symbol.asyncDispose]: () => jobs.close(),
+  });
 }
 
 /** Returns a connection on which `act` runs between the first call of this verb and its reply. */
@@ -77,111 +81,122 @@ const reaches = (jobs, work, state) =>
     (job) => job?.state === state,
   );
 
-describe.each(Object.entries(BROKERS))("on %s", (_, connect) => {
-  test.each([
-    ["untilDone", 300],
-    ["untilDone", -300],
-    ["untilStarted", 300],
-  ])(
-    "a cancel spares the next job with unique %s, with a clock that is off by %d ms",
-    async (unique, skewMs) => {
-      const work = queue(`q${names++}`).handle(() => {});
-      await using other = appOf(work, connect);
-      const add = (body) => other.enqueue(work, body, { id: "a", delay: "1h", unique });
-      await add("old");
-      await Bun.sleep(2);
-      await using jobs = appOf(
-        work,
-        interrupted(connect, "cancel", () => add("new")),
-        skewMs,
-      );
-      expect(await jobs.cancel(work, "a")).toBe("delayed");
-      expect((await jobs.find(work, "a"))?.body).toBe('"new"');
-    },
-  );
+// A customer's cancel looks its jobs up, and deletes them by their refs.
+const CALLERS = [...Object.entries(BROKERS), ["SQLite, for a customer", BROKERS.SQLite, "acme"]];
 
-  test.each([0, "1h"])("a cancel ends a redriven job, and a newer one with a delay of %s", async (delay) => {
-    const work = queue(`q${names++}`, { dedupeWindow: 0 }).handle(() =>
-      Promise.reject(new PermanentError("No")),
+describe.each(CALLERS.map(([name, connect, customer]) => [name, connect, customer]))(
+  "on %s",
+  (_, connect, customer) => {
+    const appOf = (work, connect, skewMs = 0) => appFor(customer, work, connect, skewMs);
+
+    test.each([
+      ["untilDone", 300],
+      ["untilDone", -300],
+      ["untilStarted", 300],
+    ])(
+      "a cancel spares the next job with unique %s, with a clock that is off by %d ms",
+      async (unique, skewMs) => {
+        const work = queue(`q${names++}`).handle(() => {});
+        await using other = appOf(work, connect);
+        const add = (body) => other.enqueue(work, body, { id: "a", delay: "1h", unique });
+        await add("old");
+        await Bun.sleep(2);
+        await using jobs = appOf(
+          work,
+          interrupted(connect, customer ? "changeRefs" : "cancel", () => add("new")),
+          skewMs,
+        );
+        expect(await jobs.cancel(work, "a")).toBe("delayed");
+        expect((await jobs.find(work, "a"))?.body).toBe('"new"');
+      },
     );
-    await using jobs = appOf(work, connect);
-    await jobs.enqueue(work, "old", { id: "a" });
-    await jobs.drain();
-    await reaches(jobs, work, "dead");
-    await jobs.enqueue(work, "new", { id: "a", delay });
-    await jobs.redrive(work);
-    expect(await jobs.cancel(work, "a")).toBe("ready");
-    expect(await jobs.find(work, "a")).toBeUndefined();
-  });
 
-  test("a cancel ends a debounced retry and its successor, which a lookup shows", async () => {
-    const { promise: added, resolve } = Promise.withResolvers();
-    const work = queue(`q${names++}`).handle(() => added.then(() => Promise.reject(new Error("Down"))), {
-      backoff: () => 3_600_000,
-    });
-    await using jobs = appOf(work, connect);
-    await jobs.start();
-    await jobs.enqueue(work, "old", { id: "a", unique: "latest" });
-    await reaches(jobs, work, "held");
-    resolve(await jobs.enqueue(work, "new", { id: "a", unique: "latest", delay: "2h" }));
-    await until("both wait", async () => (await jobs.counts(work)).delayed === 2);
-    expect((await jobs.find(work, "a")).body).toBe('"new"');
-    expect(await jobs.cancel(work, "a")).toBe("delayed");
-    expect(await jobs.find(work, "a")).toBeUndefined();
-  });
+    test.each([0, "1h"])(
+      "a cancel ends a redriven job, and a newer one with a delay of %s",
+      async (delay) => {
+        const work = queue(`q${names++}`, { dedupeWindow: 0 }).handle(() =>
+          Promise.reject(new PermanentError("No")),
+        );
+        await using jobs = appOf(work, connect);
+        await jobs.enqueue(work, "old", { id: "a" });
+        await jobs.drain();
+        await reaches(jobs, work, "dead");
+        await jobs.enqueue(work, "new", { id: "a", delay });
+        await jobs.redrive(work);
+        expect(await jobs.cancel(work, "a")).toBe("ready");
+        expect(await jobs.find(work, "a")).toBeUndefined();
+      },
+    );
 
-  test.each([0, 1])(
-    "a cancel ends the final jobs of two groups, and %d other job with their id",
-    async (others) => {
-      const work = queue(`q${names++}`).handle(() => {});
+    test("a cancel ends a debounced retry and its successor, which a lookup shows", async () => {
+      const { promise: added, resolve } = Promise.withResolvers();
+      const work = queue(`q${names++}`).handle(() => added.then(() => Promise.reject(new Error("Down"))), {
+        backoff: () => 3_600_000,
+      });
       await using jobs = appOf(work, connect);
-      const whenDone = jobFor(work, "final", { id: "a" });
-      for (const body of [1, 2]) await jobs.enqueueMany(work, [{ body, delay: "1h" }], { whenDone });
-      if (others) await jobs.enqueue(work, "other", { id: "a", delay: "1h" });
+      await jobs.start();
+      await jobs.enqueue(work, "old", { id: "a", unique: "latest" });
+      await reaches(jobs, work, "held");
+      resolve(await jobs.enqueue(work, "new", { id: "a", unique: "latest", delay: "2h" }));
+      await until("both wait", async () => (await jobs.counts(work)).delayed === 2);
+      expect((await jobs.find(work, "a")).body).toBe('"new"');
       expect(await jobs.cancel(work, "a")).toBe("delayed");
       expect(await jobs.find(work, "a")).toBeUndefined();
-    },
-  );
+    });
 
-  test.each(["cancel", "delete"])("of ten simultaneous calls of %s, one reports the job", async (verb) => {
-    const work = queue(`q${names++}`).handle(() => {});
-    await using jobs = appOf(work, connect);
-    await jobs.enqueue(work, null, { id: "a", delay: "1h" });
-    const answers = await Promise.all(Array.from({ length: 10 }, () => jobs[verb](work, "a")));
-    expect(answers.filter(Boolean)).toHaveLength(1);
-  });
-
-  test("a cancel that finds no run does not delete one that begins meanwhile", async () => {
-    const work = queue(`q${names++}`).workflow((run) => run.sleep("rest", "1h"));
-    await using other = appOf(work, connect);
-    await other.start();
-    const begin = () => other.enqueue(work, null, { id: "a" }).then(() => reaches(other, work, "delayed"));
-    await using jobs = appOf(work, interrupted(connect, "find", begin));
-    expect(await jobs.cancel(work, "a")).toBeUndefined();
-    expect((await jobs.find(work, "a"))?.run.status).toBe("sleeping");
-  });
-
-  test("the last edit is saved, although it came during the backoff of the first", async () => {
-    const { promise: added, resolve } = Promise.withResolvers();
-    const saved = [];
-    const work = queue(`q${names++}`).handle(
-      ({ body }) =>
-        body === "H" ? added.then(() => Promise.reject(new Error("Down"))) : void saved.push(body),
-      { backoff: () => 3_600_000, limits: { perKey: { ordered: true } } },
+    test.each([0, 1])(
+      "a cancel ends the final jobs of two groups, and %d other job with their id",
+      async (others) => {
+        const work = queue(`q${names++}`).handle(() => {});
+        await using jobs = appOf(work, connect);
+        const whenDone = jobFor(work, "final", { id: "a" });
+        for (const body of [1, 2]) await jobs.enqueueMany(work, [{ body, delay: "1h" }], { whenDone });
+        if (others) await jobs.enqueue(work, "other", { id: "a", delay: "1h" });
+        expect(await jobs.cancel(work, "a")).toBe("delayed");
+        expect(await jobs.find(work, "a")).toBeUndefined();
+      },
     );
-    await using jobs = appOf(work, connect);
-    const edit = (text) => jobs.enqueue(work, text, { id: "a", key: "a", unique: "latest", delay: 200 });
-    await jobs.start();
-    await edit("H");
-    await reaches(jobs, work, "held");
-    resolve(await edit("Hel"));
-    await until("the second is due", async () => (await jobs.counts(work)).ready === 1);
-    await jobs.drain({ budget: { maxWait: 0 } });
-    expect((await edit("Hello")).duplicate).toBe(false);
-    await until("an edit is saved", () => saved.length > 0);
-    expect(saved).toEqual(["Hello"]);
-  });
-});
+
+    test.each(["cancel", "delete"])("of ten simultaneous calls of %s, one reports the job", async (verb) => {
+      const work = queue(`q${names++}`).handle(() => {});
+      await using jobs = appOf(work, connect);
+      await jobs.enqueue(work, null, { id: "a", delay: "1h" });
+      const answers = await Promise.all(Array.from({ length: 10 }, () => jobs[verb](work, "a")));
+      expect(answers.filter(Boolean)).toHaveLength(1);
+    });
+
+    test("a cancel that finds no run does not delete one that begins meanwhile", async () => {
+      const work = queue(`q${names++}`).workflow((run) => run.sleep("rest", "1h"));
+      await using other = appOf(work, connect);
+      await other.start();
+      const begin = () => other.enqueue(work, null, { id: "a" }).then(() => reaches(other, work, "delayed"));
+      await using jobs = appOf(work, interrupted(connect, "find", begin));
+      expect(await jobs.cancel(work, "a")).toBeUndefined();
+      expect((await jobs.find(work, "a"))?.run.status).toBe("sleeping");
+    });
+
+    test("the last edit is saved, although it came during the backoff of the first", async () => {
+      const { promise: added, resolve } = Promise.withResolvers();
+      const saved = [];
+      const work = queue(`q${names++}`).handle(
+        ({ body }) =>
+          body === "H" ? added.then(() => Promise.reject(new Error("Down"))) : void saved.push(body),
+        { backoff: () => 3_600_000, limits: { perKey: { ordered: true } } },
+      );
+      await using jobs = appOf(work, connect);
+      const edit = (text) => jobs.enqueue(work, text, { id: "a", key: "a", unique: "latest", delay: 200 });
+      await jobs.start();
+      await edit("H");
+      await reaches(jobs, work, "held");
+      resolve(await edit("Hel"));
+      await until("the second is due", async () => (await jobs.counts(work)).ready === 1);
+      await jobs.drain({ budget: { maxWait: 0 } });
+      expect((await edit("Hello")).duplicate).toBe(false);
+      await until("an edit is saved", () => saved.length > 0);
+      expect(saved).toEqual(["Hello"]);
+    });
+  },
+);
 
 test.each([300, -300])(
   "50 ms from Redis, with a clock that is off by %d ms, a cancel loses no new job",

@@ -163,10 +163,12 @@ class DoorQueue {
     return this.#queue.find(id, states);
   }
 
-  async deleteDead(id: string): Promise<boolean> {
-    const wasThere = await this.#queue.deleteDead(id);
-    this.#model.deletedDead(id, wasThere);
-    return wasThere;
+  /** Only `keepDead` uses refs here. */
+  async changeRefs(action: "delete", refs: readonly string[]): Promise<readonly string[]> {
+    const listed = await this.#queue.findRefs(refs, false);
+    const deleted = await this.#queue.changeRefs(action, refs);
+    for (const { id, ref } of listed) this.#model.deletedDead(id, deleted.includes(ref));
+    return deleted;
   }
 
   async runNow(id: string): ReturnType<Full["runNow"]> {

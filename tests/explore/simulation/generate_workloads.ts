@@ -49,7 +49,6 @@ export function generateWorkload(seed: number): Plan {
   const all = queues.map((_, index) => index);
   const plan: Plan = {
     seed,
-    sharesDeletions: more.chance(0.6),
     ...dice.weighted([
       [hasCron ? 6 : 3, OVER_HTTP],
       [2, NATS_OVER_WEBSOCKET],
