@@ -1,7 +1,6 @@
 import type {
   BrokerLimits,
   BrokerQueue,
-  CancelOptions,
   ClaimReply,
   ClaimRequest,
   ClearedState,
@@ -28,6 +27,7 @@ import type {
   RecordPage,
   RecordQuery,
   RecordWrite,
+  RefAction,
   RenewResult,
   Settlement,
   SettleResult,
@@ -45,6 +45,7 @@ import { changeGroup, listGroups } from "./admin/groups.ts";
 import { clearJobs, redriveJobs } from "./admin/manage.ts";
 import { movedArgs, readBatch } from "./admin/move.ts";
 import { peekJobs, readPeeked } from "./admin/peek.ts";
+import { changeByRefs, findByRefs } from "./admin/refs.ts";
 import { type Search, searchByIds } from "./admin/search.ts";
 import { readFull, readOverdue, readSizes } from "./admin/sizes.ts";
 import type { RedisConnection } from "./connection/connection.ts";
@@ -88,8 +89,6 @@ import {
 import { historyArgs } from "./scripts/storage/history.ts";
 import type { ResolvedRedisOptions } from "./settings.ts";
 
-/** The most dead letters that one request deletes. */
-const MAX_DELETED_AT_ONCE = 20;
 /** How long Redis keeps the first parts of a large enqueue while the others are on their way. */
 const KEEP_PART_MS = 600_000;
 /** The last arguments of an exchange without renewals, a claim and a history. */
@@ -124,7 +123,6 @@ export class RedisQueue implements BrokerQueue {
   /** The first enqueue checks what {@linkcode open} checks, in the same request. */
   readonly opensOnEnqueue = true;
   readonly peeksSignals = true;
-  readonly cancelsAll = true;
   #isOpen = false;
   #isChecked = false;
   #evictedBefore = 0;
@@ -134,7 +132,6 @@ export class RedisQueue implements BrokerQueue {
   /** How many claims in a row brought no job, because the queue's upkeep came first. */
   #heldUpClaims = 0;
   readonly #listLengths: ListLengths = new Map();
-  readonly #deleteTogether = joinCalls(MAX_DELETED_AT_ONCE, (ids: readonly string[]) => this.#deleteAll(ids));
   readonly #find = this.#sharingPipelines("find");
   readonly #runNow = this.#sharingPipelines("runNow");
 
@@ -296,7 +293,8 @@ export class RedisQueue implements BrokerQueue {
   }
 
   peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
-    return peekJobs(this.#caller("peek"), state, limit, options, this.#connection.options.maxReplyBytes);
+    const { maxReplyBytes } = this.#connection.options;
+    return peekJobs(this.#caller("peek"), this.#prefix, state, limit, options, maxReplyBytes);
   }
 
   async clear(states: readonly ClearedState[]): Promise<number> {
@@ -315,31 +313,31 @@ export class RedisQueue implements BrokerQueue {
     options?: FindOptions,
   ): Promise<PeekedJob | undefined> {
     const { state, details } = await this.#find({ id, states, ...options });
-    return state && readPeeked(state, details.map(String))[0];
+    const [text, at = ""] = details;
+    return state && readPeeked(this.#prefix, state, [[String(text), String(at)]])[0];
   }
 
-  cancel(id: string, { all }: CancelOptions = {}): Promise<JobState | undefined> {
-    return this.#cancel(id, ALL_STATES, all ? ["all"] : []);
+  cancel(id: string): Promise<JobState | undefined> {
+    return this.#cancel(id, ALL_STATES);
   }
 
-  async #cancel(id: string, states: readonly JobState[], more: string[]): Promise<JobState | undefined> {
-    const { state, details } = await this.#search("cancel", id, states, more);
+  async #cancel(id: string, states: readonly JobState[]): Promise<JobState | undefined> {
+    const { state, details } = await this.#search("cancel", id, states);
     const [queues, hasMore] = details;
     await this.#deliver("cancel", queues);
-    const other = hasMore && (await this.#cancel(id, UNFINISHED, more));
+    const other = hasMore && (await this.#cancel(id, UNFINISHED));
     return ALL_STATES.find((one) => one === state || one === other);
   }
 
-  /** Calls that are made together share a request. */
-  async deleteDead(id: string): Promise<boolean> {
-    return (await this.#deleteTogether(id)) === 1;
+  findRefs(refs: readonly string[], withBodies: boolean): Promise<readonly PeekedJob[]> {
+    const { maxReplyBytes } = this.#connection.options;
+    return findByRefs(this.#caller("findRefs"), this.#prefix, refs, withBodies, maxReplyBytes);
   }
 
-  async #deleteAll(ids: readonly string[]): Promise<readonly unknown[]> {
-    const [queues, existed] = (await this.#search("deleteDead", "", ["dead"], ids)).details;
-    if (!Array.isArray(existed)) throw this.#unexpectedReply("deleteDead");
-    await this.#deliver("deleteDead", queues);
-    return existed;
+  async changeRefs(action: RefAction, refs: readonly string[]): Promise<readonly string[]> {
+    const [changed, receivers] = await changeByRefs(this.#caller("changeRefs"), this.#prefix, refs, action);
+    await this.#deliver("changeRefs", receivers);
+    return changed;
   }
 
   async forget(id: string): Promise<boolean> {
@@ -362,13 +360,10 @@ export class RedisQueue implements BrokerQueue {
     return (details[0] ?? "unknown") as SignalResult;
   }
 
-  async runNow(id: string, ifDueAt?: number): Promise<JobState | undefined> {
-    if (ifDueAt !== undefined)
-      return (await this.#runNow({ id, states: ["delayed"], more: [String(ifDueAt)] })).state;
+  async runNow(id: string): Promise<JobState | undefined> {
     const { state } = await this.#runNow({ id, states: ALL_STATES });
     // The next job with this id may be delayed already. See `NewJob.unique`.
     if (state === "held") return (await this.#runNow({ id, states: ["delayed"] })).state ?? state;
-    if (state === "dead") await this.redrive({ ids: [id], limit: 1 });
     return state;
   }
 
@@ -472,7 +467,7 @@ export class RedisQueue implements BrokerQueue {
 
   /** Carries out a call for one job. */
   async #search(
-    verb: "cancel" | "signal" | "deleteDead",
+    verb: "cancel" | "signal",
     id: string,
     states: readonly JobState[],
     more?: readonly string[],

@@ -10,8 +10,8 @@ import type { RedisServer } from "./redis_server.ts";
 const SET_BACK = `
 local ms = tonumber(ARGV[1])
 local function set_back(key)
-  if string.find(key, ':leases$') or string.find(key, ':delayed$') or string.find(key, ':paces$')
-    or string.find(key, ':urgent$')
+  if string.find(key, '}:leases$') or string.find(key, '}:delayed$') or string.find(key, '}:paces$')
+    or string.find(key, '}:urgent$')
     or string.find(key, ':records:due$') then
     for _, member in ipairs(redis.call('ZRANGE', key, 0, -1)) do redis.call('ZINCRBY', key, -ms, member) end
   elseif string.find(key, ':queue$') then

@@ -20,7 +20,7 @@ import {
 } from "../../adapters/conformance/steps.ts";
 import { OVERHEAD_BYTES } from "../../adapters/redis/enqueue_parts.ts";
 import { MAX_UNINDEXED } from "../../adapters/redis/scripts/ids/id_index.ts";
-import type { BrokerQueue, FollowUp, NewJob, QueueRules, Settlement } from "../../src/broker.ts";
+import type { BrokerQueue, FollowUp, NewJob, QueueRules, RefAction, Settlement } from "../../src/broker.ts";
 import { MEMBER_HEADER } from "../../src/port/groups.ts";
 import { passRedisTime } from "./redis_clock.ts";
 import { LONG } from "./redis_fixture.ts";
@@ -129,6 +129,17 @@ function managing(send: (world: World) => Promise<unknown>): Scenario {
   return async (world) => {
     await spread(world);
     return () => send(world);
+  };
+}
+
+/** Changes the first two jobs of each state. */
+function changingRefs(action: RefAction): Scenario {
+  return async (world) => {
+    await spread(world);
+    const refs: string[] = [];
+    for (const state of ["dead", "delayed", "ready", "held"] as const)
+      for (const job of await world.queue.peek(state, 2)) refs.push(job.ref!);
+    return () => world.queue.changeRefs(action, refs);
   };
 }
 
@@ -303,6 +314,9 @@ export const SCENARIOS: Record<string, Scenario> = {
   async "claim one job"({ queue }) {
     return () => take(queue, 1, "lease");
   },
+  "delete by refs": changingRefs("delete"),
+  "run by refs": changingRefs("run"),
+  "run a dead letter now": managing(({ queue }) => queue.runNow("a0")),
 };
 
 /** Runs the jobs of one claim. Returns their bodies, each with its signals. */

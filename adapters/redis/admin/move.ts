@@ -6,7 +6,7 @@
 import type { MovedBatch, MovedJob } from "../../../src/broker.ts";
 import { standInId } from "../enqueue_parts.ts";
 import { newRecord, readRecord } from "../format/job_record.ts";
-import { readPeeked } from "./peek.ts";
+import { readJob } from "./peek.ts";
 
 /** Returns the batch in a reply. Undefined if there is none. */
 export function readBatch([id, ...texts]: readonly string[]): MovedBatch | undefined {
@@ -18,13 +18,12 @@ export function readBatch([id, ...texts]: readonly string[]): MovedBatch | undef
 }
 
 function readMoved(time: string, record: string): MovedJob {
-  const [peeked] =
+  const { state: _, ...job } =
     time === ""
-      ? readPeeked("ready", [record])
+      ? readJob("ready", record)
       : time.includes("|")
-        ? readPeeked("dead", [`${time}\n${record}`])
-        : readPeeked("delayed", [record, time]);
-  const { state: _, ...job } = peeked as NonNullable<typeof peeked>;
+        ? readJob("dead", `${time}\n${record}`)
+        : readJob("delayed", record, time);
   // See `scripts/storage/job_record.ts` for the format.
   const mark = /^(?:[^|]*\|){7}([ ~]?)/.exec(record)?.[1];
   return {

@@ -2,6 +2,7 @@ import type { JobState, PeekedJob, PeekOptions } from "../../../src/broker.ts";
 import { lowerCase } from "../../kit/core.ts";
 import { MAX_STEP_BYTES, MAX_STEPS, type ScriptCaller, stepsFor } from "../connection/steps.ts";
 import { type ReadRecord, readRecord } from "../format/job_record.ts";
+import { refOf } from "../format/refs.ts";
 import { PEEK } from "../scripts/mod.ts";
 
 /** Stands for "no limit", as a number that Redis can read. */
@@ -17,6 +18,9 @@ const WHOLE = -1;
 
 const LEVELS = { high: 0, normal: 1, low: 2 } as const;
 
+/** A stored job's text, and the `AT` of its ref. See `format/refs.ts`. */
+type FoundJob = readonly [text: string, at: string];
+
 /** See `PEEK`. */
 type StepReply = [string, string[], number, number, number, string | 0, string | 0];
 
@@ -26,6 +30,7 @@ type StepReply = [string, string[], number, number, number, string | 0, string |
  */
 export async function peekJobs(
   run: ScriptCaller,
+  prefix: string,
   state: JobState,
   limit: number,
   options: PeekOptions,
@@ -36,11 +41,10 @@ export async function peekJobs(
   const kept = withBodies ? (bodyBytes === undefined ? WHOLE : 4 * bodyBytes) : 0;
   const wanted = JSON.stringify((isKey ? search : lowerCase(search)).toWellFormed());
   const most = Math.min(Math.floor(limit), MAX_PEEKED);
-  const width = state === "delayed" ? 2 : 1;
   // Jobs move forward between two steps, as others are claimed or come due. So these read the last ones again.
   const rereads = isKey || (state === "delayed" && !search);
   // By their records, so that a job counts once. A list that lost its repeats later would look like the end.
-  const found = new Map<string, string[]>();
+  const found = new Map<string, string>();
   /** The most jobs that the next step finds again. */
   let repeats = 0;
   /**
@@ -76,10 +80,10 @@ export async function peekJobs(
       const [, records, seen, unseen, bytes, lastSkipped, lastSeen] = reply as StepReply;
       // Dead letters have left since the step before, so this one began too far back.
       if (Number(lastSkipped) > reached) break;
-      for (let at = 0; at < records.length; at += width)
-        found.set(records[at] as string, records.slice(at, at + width));
+      for (let at = 0; at < records.length; at += 2)
+        found.set(records[at] as string, records[at + 1] as string);
       const passed = Math.ceil(seen * (rereads ? 0.9 : 1));
-      repeats = Math.min(seen - passed, records.length / width);
+      repeats = Math.min(seen - passed, records.length / 2);
       reached = Math.max(reached, Number(lastSeen));
       const isAsPlanned = passed === stride;
       [skipped, stride, left, lastBytes] = [skipped + passed, passed, unseen, bytes];
@@ -87,40 +91,43 @@ export async function peekJobs(
     }
     if (options.inFewRequests) scale *= 2;
   }
-  return readPeeked(state, [...found.values()].slice(0, most).flat());
+  return readPeeked(prefix, state, [...found].slice(0, most));
 }
 
 /** Returns the jobs that a script found, in the order in which they would be claimed. */
-export function readPeeked(state: JobState, found: readonly string[]): PeekedJob[] {
+export function readPeeked(prefix: string, state: JobState, found: readonly FoundJob[]): PeekedJob[] {
+  return (state === "held" ? inClaimOrder(found) : found).map(([text, at]) => {
+    const ref = refOf(prefix, state, at, state === "dead" ? text.slice(text.indexOf("\n") + 1) : text);
+    return { ...readJob(state, text, at), ...(ref && { ref }) };
+  });
+}
+
+function inClaimOrder(found: readonly FoundJob[]): FoundJob[] {
+  return found
+    .map((job) => ({ job, ...readRecord(job[0]) }))
+    .sort((a, b) => LEVELS[a.priority] - LEVELS[b.priority] || a.place - b.place)
+    .map(({ job }) => job);
+}
+
+/** Returns a job without its ref. The pending job of a group is delayed, but has no due time. */
+export function readJob(state: JobState, text: string, due = ""): PeekedJob {
   switch (state) {
     case "ready":
-      return found.map((record) => peekedJob(state, readRecord(record)));
-    case "held":
-      return found
-        .map((record) => readRecord(record))
-        .sort((a, b) => LEVELS[a.priority] - LEVELS[b.priority] || a.place - b.place)
-        .map((record) => ({ ...peekedJob(state, record), attempts: record.attempts + 1 }));
-    case "delayed": {
-      // Each record is followed by its due time. The pending job of a group has none.
-      const jobs: PeekedJob[] = [];
-      for (let at = 0; at + 1 < found.length; at += 2) {
-        jobs.push({
-          ...peekedJob(state, readRecord(found[at] as string)),
-          ...(found[at + 1] !== "" && { dueAt: Number(found[at + 1]) }),
-        });
-      }
-      return jobs;
+      return peekedJob(state, readRecord(text));
+    case "held": {
+      const record = readRecord(text);
+      return { ...peekedJob(state, record), attempts: record.attempts + 1 };
     }
-    case "dead":
-      return found.map((text) => {
-        const { at, reason = "", record } = readEnded(text);
-        return { ...peekedJob(state, record), error: reason, diedAt: at };
-      });
-    case "done":
-      return found.map((text) => {
-        const { at, reason: result, record } = readEnded(text);
-        return { ...peekedJob(state, record), doneAt: at, ...(result === undefined ? {} : { result }) };
-      });
+    case "delayed":
+      return { ...peekedJob(state, readRecord(text)), ...(due !== "" && { dueAt: Number(due) }) };
+    case "dead": {
+      const { at, reason = "", record } = readEnded(text);
+      return { ...peekedJob(state, record), error: reason, diedAt: at };
+    }
+    case "done": {
+      const { at, reason: result, record } = readEnded(text);
+      return { ...peekedJob(state, record), doneAt: at, ...(result === undefined ? {} : { result }) };
+    }
   }
 }
 

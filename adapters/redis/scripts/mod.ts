@@ -11,6 +11,7 @@ export { ABANDON, CLEAR, FORGET, PAUSE, REDRIVE } from "./admin/manage.ts";
 export { MOVE_IN, MOVE_OUT } from "./admin/move.ts";
 export { OPEN } from "./admin/open.ts";
 export { PEEK } from "./admin/peek.ts";
+export { REFS } from "./admin/refs.ts";
 export { SEARCH } from "./admin/search.ts";
 export { SIZES } from "./admin/sizes.ts";
 export { EXCHANGE } from "./delivery/exchange.ts";

@@ -79,6 +79,28 @@ test.each(Object.entries(KINDS))("a backlog of jobs %s", async (_, optionsOf) =>
   expect(await bounded(() => queue.clear(["ready"]))).toBe(count - 1 - sizes[0] - batch.jobs.length);
 });
 
+test.each(Object.entries({ ...KINDS, "that are delayed": () => ({ dedupe: true, delayMs: 3_600_000 }) }))(
+  "the refs of jobs %s",
+  async (_, optionsOf: (n: number) => Partial<NewJob>) => {
+    const { body, delayMs = 0 } = optionsOf(0);
+    await fill(body ? 24 : 2_000, optionsOf);
+    const queue = await open();
+    const state = delayMs > 1 ? "delayed" : "ready";
+    const listed = await bounded(() => queue.peek(state, body ? 24 : 400, { withBodies: false }));
+    const refs = listed.map(({ ref }) => ref).reverse();
+    expect(await bounded(() => queue.findRefs(refs, true))).toHaveLength(refs.length);
+    const [first, second] = [refs.slice(0, refs.length / 2), refs.slice(refs.length / 2)];
+    expect(await bounded(() => queue.changeRefs("delete", first))).toEqual(first);
+    expect(await bounded(() => queue.changeRefs("run", second))).toEqual(state === "delayed" ? second : []);
+
+    for (const action of ["run", "delete"] as const) {
+      await settle(queue, await take(queue, 100), DEAD);
+      const dead = (await queue.peek("dead", 100, { withBodies: false })).map(({ ref }) => ref);
+      expect(await bounded(() => queue.changeRefs(action, dead))).toEqual(dead);
+    }
+  },
+);
+
 test("new rules, and a recount", async () => {
   await open("q", { perKey: { running: 1 } });
   await fill(WAITING, KINDS["with many keys"]);

@@ -1,5 +1,5 @@
 /**
- * The Lua code that signals or cancels a job where it is stored. Needs `ARRIVALS`, `ENDED` and `GROUPS`.
+ * The Lua code that signals, runs or cancels a job where it is stored. Needs `ARRIVALS`, `ENDED` and `GROUPS`.
  *
  * A found job has its `record` and the `key` that holds it. In a list it also has an `index`, and perhaps a
  * `lease`. In a hash it has a `field`, and as a dead letter its first `line`.
@@ -114,33 +114,41 @@ local function rewrite(job, record)
   end
 end
 
--- Stores the signals that were added to these jobs, and makes those ready that have the flag wakes.
-local function save_jobs(jobs)
-  local woken, undelayed = {}, {}
-  if jobs[1] and not state.related then mark_runs(state) end
-  for _, job in ipairs(jobs) do
-    local record = job.record
-    if job.added then record = with_waits(record, {signals = job.waits.signals .. job.added}) end
-    measure(state, whole_size(record))
-    if job.wakes and job.key == DEAD then
-      remove_dead({job.field}, {record})
-      note_member(record, 'revived')
-      woken[#woken + 1] = revive(record)
-    elseif job.wakes then
+-- Makes delayed jobs and dead letters ready, in this order. A job may bring a new_record.
+local function run_jobs(jobs)
+  if #jobs == 0 then return end
+  local due, undelayed, fields, dead = {}, {}, {}, {}
+  for i, job in ipairs(jobs) do
+    due[i] = job.new_record or job.record
+    if job.key == DEAD then
+      fields[#fields + 1] = job.field
+      dead[#fields] = job.record
+      note_member(job.record, 'revived')
+      due[i] = revive(due[i])
+    else
       undelayed[#undelayed + 1] = job.record
-      woken[#woken + 1] = record
-    elseif job.added then
-      rewrite(job, record)
     end
   end
-  if #woken == 0 then return end
-  -- Last, because indexes count from the end of their list.
-  undelay(undelayed, woken)
+  remove_dead(fields, dead)
+  undelay(undelayed, due)
   state.news = true
+end
+
+-- Stores the signals that were added to these jobs, and makes those ready that have the flag wakes.
+local function save_jobs(jobs)
+  local woken = {}
+  if jobs[1] and not state.related then mark_runs(state) end
+  for _, job in ipairs(jobs) do
+    job.new_record = job.added and with_waits(job.record, {signals = job.waits.signals .. job.added})
+    measure(state, whole_size(job.new_record or job.record))
+    if job.wakes then woken[#woken + 1] = job elseif job.added then rewrite(job, job.new_record) end
+  end
+  -- Last, because indexes count from the end of their list.
+  run_jobs(woken)
 end
 `;
 
 export const FOUND_JOBS = exposing(
-  ["dead_job", "cancel_job", "waits_of", "add_signal", "save_jobs"],
+  ["dead_job", "cancel_job", "waits_of", "add_signal", "run_jobs", "save_jobs"],
   CHANGES,
 );

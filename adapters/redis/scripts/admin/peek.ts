@@ -27,10 +27,10 @@ const MAX_SORTED = 500;
  * for the newest dead letters first; the text to search for in lower case, as JSON; `true` if that is a key;
  * `true` to leave out paced jobs; `true` if the first job may exceed the reply; the most bytes of the reply.
  *
- * Reply: `ok`, the records, how many jobs were seen, how many are left, and the bytes of the records. Then,
+ * Reply: `ok`, the jobs, how many jobs were seen, how many are left, and the bytes of the records. Then,
  * for the oldest dead letters first, the numbers of the last skipped one and the last seen one, or else 0. If
- * a step ends for its bytes, it reports only one job as left. A delayed job is followed by its due time. A
- * dead or finished one begins with a line of its time and its error or result.
+ * a step ends for its bytes, it reports only one job as left. Each job is its text and the `AT` of its ref
+ * (see `format/refs.ts`). A dead or finished one begins with a line of its time and its error or result.
  *
  * Jobs appear in the order of the next claims: jobs that have come due follow the ready ones of their level,
  * and jobs that wait for their key come last. Bodies in the inbox and in the source are turned into jobs
@@ -51,6 +51,8 @@ local most_seen = is_key and where ~= 'done' and ${MAX_SEEN.keys} or
   where == 'dead' and searches and ${MAX_SEEN.errors} or ${MAX_SEEN.others}
 local page = {found = {}, to_skip = skip, shown = 0, seen = 0, bytes = 0, sent = 0, left = 0}
 local last_skipped, last_seen = 0, 0
+-- The due times of records, and the fields of dead letters.
+local at_of = {}
 
 local function record_start(text)
   return (where == 'dead' or where == 'done') and (contains(text, '\n') or 0) + 1 or 1
@@ -88,15 +90,14 @@ end
 local function has_room() return page.shown < limit and page.bytes < most_bytes and page.seen < most_seen end
 
 -- Adds a job to the reply. False if it does not fit.
-local function show(record, due)
+local function show(record)
   local text = attach(record, where == 'dead' and record_start(record))
   page.bytes = page.bytes + #text - #record
   if body_bytes >= 0 then text = cut_body(text) end
   if page.sent + #text > reply_bytes and (page.shown > 0 or not shows_one) then return false end
   page.sent = page.sent + #text
   page.shown = page.shown + 1
-  table.insert(page.found, text)
-  if due then table.insert(page.found, due) end
+  add_pair(page.found, text, at_of[record] or '')
   return true
 end
 
@@ -105,16 +106,17 @@ local function fitting(bytes) return math.max(1, math.floor(math.min(bytes, ${MA
 
 -- Adds jobs of one place to the page.
 local function look(count, fetch)
-  local from, width = math.min(page.to_skip, count), where == 'delayed' and 2 or 1
+  local from = math.min(page.to_skip, count)
   page.to_skip = page.to_skip - from
   while from < count and has_room() do
     local needed = math.min(most_seen - page.seen, searches and count or limit - page.shown)
     local some = fetch(from, math.min(fitting(most_bytes - page.bytes), needed, count - from))
     if #some == 0 then return end
-    for i = 1, #some, width do
-      local record, due = some[i] or SETTLED, width == 2 and some[i + 1]
-      local is_hidden = record == SETTLED or without_paced and due and is_paced(record, tonumber(due))
-      if not is_hidden and (not searches or matches(record)) and not show(record, due) then
+    for i = 1, #some do
+      local record = some[i] or SETTLED
+      local is_hidden = record == SETTLED or
+        without_paced and where == 'delayed' and is_paced(record, tonumber(at_of[record]))
+      if not is_hidden and (not searches or matches(record)) and not show(record) then
         page.bytes = most_bytes
         break
       end
@@ -127,11 +129,19 @@ local function look(count, fetch)
   page.left = page.left + count - from
 end
 
+local function read_scores(key, min, max, from, count)
+  if key ~= DELAYED then return call('ZRANGEBYSCORE', key, min, max, 'LIMIT', from, count) end
+  local items, records = call('ZRANGEBYSCORE', key, min, max, 'LIMIT', from, count, 'WITHSCORES'), {}
+  for i = 1, #items, 2 do
+    records[#records + 1] = items[i]
+    at_of[items[i]] = items[i + 1]
+  end
+  return records
+end
+
 local function look_at_scores(key, min, max, first)
-  local options, from = where == 'delayed' and {'WITHSCORES'} or {}, first or 0
-  look(call('ZCOUNT', key, min, max) - from, function(at, n)
-    return call('ZRANGEBYSCORE', key, min, max, 'LIMIT', from + at, n, unpack(options))
-  end)
+  local from = first or 0
+  look(call('ZCOUNT', key, min, max) - from, function(at, n) return read_scores(key, min, max, from + at, n) end)
 end
 
 local function look_at_list(key)
@@ -161,7 +171,7 @@ if where == 'ready' then
     end
   end
   local sorted = math.min(skip + limit, ${MAX_SORTED}, fitting(math.huge))
-  local due = searches and {} or call('ZRANGEBYSCORE', DELAYED, '-inf', whole(now()), 'LIMIT', 0, sorted)
+  local due = searches and {} or read_scores(DELAYED, '-inf', whole(now()), 0, sorted)
   for i, list in ipairs(by_level(due)) do
     look_at_scores(RETURNED, scores_of(i - 1))
     look_at_list(ready(i - 1))
@@ -187,8 +197,12 @@ else
   page.to_skip = first
   look(count, function(at, n)
     local fields = call('ZRANGE', DEAD_ORDER, at, at + n - 1, unpack(newest and {'REV'} or {}))
-    for i, field in ipairs(fields) do numbers[at - first + i] = field end
-    return read_many('HMGET', DEAD, fields)
+    local letters = read_many('HMGET', DEAD, fields)
+    for i, field in ipairs(fields) do
+      numbers[at - first + i] = field
+      at_of[letters[i] or SETTLED] = field
+    end
+    return letters
   end)
   if not newest then
     last_skipped = skip > 0 and first > 0 and call('ZRANGE', DEAD_ORDER, first - 1, first - 1)[1] or 0

@@ -22,9 +22,9 @@ local most_read = arg() == '1' and math.huge or ${MAX_UNINDEXED}
 local function wants(where) return contains(states, where) end
 local is_newest_first = wants('newest') ~= nil
 local most_bytes = deed == 'find' and tonumber(arg() or '')
-local function found(where, detail, due)
+local function found(where, detail, at)
   if most_bytes and #detail > most_bytes then return {'ok', 1, 0} end
-  return {'ok', 0, 0, where, detail, due}
+  return {'ok', 0, 0, where, detail, at}
 end
 
 -- A plain search for this text rules out most jobs, and is faster than reading their ids.
@@ -33,7 +33,7 @@ local field_of_id = '|' .. id .. '|'
 -- Several jobs with a unique id can be held. Leases change their order, so this chooses by place.
 local function held_job()
   local first
-  for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
+  for _, lease in ipairs(call('ZRANGE', LEASES, 0, -1)) do
     for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
       if contains(record, field_of_id) and string.match(record, '${ID_PATTERN}') == id then
         if not first or (record > first.record) == is_newest_first then
@@ -61,7 +61,7 @@ local function has_successor(record)
   return type(waiting) == 'string' and time_of(waiting) >= time_of(record)
 end
 
-local held, has_no_end = deed == 'find' and held_job(), false
+local held, has_no_end = deed == 'find' and wants('held') and held_job(), false
 if held and has_successor(held.record) then held = false end
 if held and not state.appends then return found('held', held.record) end
 if deed == 'find' and not (held or state.grouped) and wants('done') and is_id_free() and
@@ -76,19 +76,14 @@ end
  * Searches for one job by its id, and then finds, cancels, runs or signals it.
  *
  * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search, with `newest`
- * and `further` for the `FindOptions`; the number of the place to start at; how many jobs to skip there; `1`
- * to read long places that have no index; the name, the value and the reserve of a signal. A find may end
- * with the most bytes to return. For a larger job, its reply says to start again. `runNow` may end with the
- * due time that its job must have, and `cancel` with `all`.
+ * for that option of `find`; the number of the place to start at; how many jobs to skip there; `1` to read
+ * long places that have no index; the name, the value and the reserve of a signal. A find may end with the
+ * most bytes to return. For a larger job, its reply says to start again.
  *
  * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
- * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
- * job begin with a line, as `PEEK` returns them. A delayed job is followed by its due time. In place of
- * the record, `signal` returns its result, and `cancel` the queues with messages. With `all`, a 1 follows if a
+ * there; then, if the job was found, its state. For `find`, the job follows as `PEEK` returns it. In place of
+ * that, `signal` returns its result, and the others the queues with messages. After a cancel, a 1 follows if a
  * further job needs another request.
- *
- * The deed `deleteDead` takes several ids in place of the signal, and deletes the oldest dead letter of each.
- * Its reply ends with the queues with messages, and a list with 1 for each id that had a dead letter.
  *
  * Long places have an index (see `ids/id_index.ts`). A full database has no room for one, and a search may
  * then take several requests. Workers move jobs meanwhile: from the delayed ones to the line of a key, to the
@@ -114,25 +109,6 @@ export const SEARCH = script(
 change.brings_jobs = deed == 'signal'
 if deed ~= 'find' then prepare() end
 
-if deed == 'deleteDead' then
-  local existed, is_taken = {}, {}
-  for one in arg do
-    local had = 0
-    for _, field in ipairs(dead_fields(one)) do
-      local letter = had == 0 and not is_taken[field] and call('HGET', DEAD, field)
-      if letter then
-        cancel_job(dead_job(field, letter))
-        is_taken[field] = true
-        had = 1
-      end
-    end
-    existed[#existed + 1] = had
-  end
-  update_groups()
-  conclude()
-  return found('dead', announce_messages(), existed)
-end
-
 local function signal(job, name, value, reserve, is_refused)
   if contains(waits_of(job).signals, '\r' .. name .. ' ') then return 'repeated' end
   if is_refused then return 'dead' end
@@ -143,17 +119,16 @@ local function signal(job, name, value, reserve, is_refused)
 end
 
 -- Does the deed to a job that is not done, and returns the reply. A find returns the text.
-local function act(where, job, text, due)
-  if deed == 'find' then return found(where, attach(text, job.line and #job.line + 2), due) end
+local function act(where, job, text, at)
+  if deed == 'find' then return found(where, attach(text, job.line and #job.line + 2), at) end
   if deed == 'signal' then return found(where, signal(job, arg(), arg(), arg(), arg() == where)) end
-  if deed == 'runNow' and (tonumber(arg() or '') or due) ~= due then return {'ok', 0, 0} end
   if deed == 'cancel' then
     cancel_job(job)
-    update_groups()
-  elseif where == 'delayed' then
-    undelay({job.record})
-    state.news = true
+  elseif where == 'delayed' or where == 'dead' then
+    change.is_logged = where == 'dead'
+    run_jobs({job})
   end
+  update_groups()
   conclude()
   return found(where, announce_messages())
 end
@@ -165,7 +140,7 @@ local function ended()
   for i = 1, #fields do
     local field = fields[is_newest_first and #fields + 1 - i or i]
     local letter = call('HGET', DEAD, field)
-    if letter then return act('dead', dead_job(field, letter), letter) end
+    if letter then return act('dead', dead_job(field, letter), letter, field) end
   end
   local done = wants('done') and call('GET', PREFIX .. 'done:' .. id)
   return done and found('done', deed == 'find' and done or 'ended')
@@ -209,16 +184,23 @@ local function first_waiting(record)
   return due and first
 end
 
-local function search()
-  if deed ~= 'find' then held = held_job() end
+-- True if a lookup leaves out a held job with a unique id. Its successor would hold the id.
+local function skips_held_unique()
+  local job = deed == 'find' and state.keys == '2' and not wants('held') and held_job()
+  return job and marks(job.record)
+end
+
+-- has_cancelled is true if this script has cancelled a job with the id.
+local function search(has_cancelled)
+  if deed ~= 'find' then held = wants('held') ~= nil and held_job() end
   if held then return act('held', held, deed == 'find' and with_appended(held.lease, {held.record}, held.index)[1]) end
 
   -- If no unfinished job holds the id, an ended one saves the search. That could miss a job without dedupe,
   -- which must not lose a signal or a cancel.
   local group = wants('delayed') and group_holding(id)
-  if not group and deed ~= 'signal' and (deed ~= 'cancel' or wants('further')) and is_id_free() then
+  if not group and deed ~= 'signal' and (deed ~= 'cancel' or has_cancelled) and is_id_free() then
     local known = ended()
-    if known or wants('further') then return known or {'ok', 0, 0} end
+    if known or has_cancelled or wants('ready') and skips_held_unique() then return known or {'ok', 0, 0} end
   end
 
   local is_one_request = start == 1 and skip == 0
@@ -243,7 +225,7 @@ local function search()
       local where = due and due > now() and 'delayed' or 'ready'
       if not wants(where) then break end
       local job = {key = key, field = field, index = command == 'LRANGE' and index, record = record}
-      return act(where, job, record, where == 'delayed' and due or nil)
+      return act(where, job, record, due or nil)
     end
     -- A signal prefers an index to several requests, between which it could miss its job.
     if not is_read and (skip >= most_read or deed == 'signal' and most_read < math.huge) then
@@ -269,15 +251,15 @@ local function search()
 end
 
 local reply = search()
-if deed ~= 'cancel' or arg() ~= 'all' or not contains('held ready delayed', reply[4] or 'none') then return reply end
+if deed ~= 'cancel' or not contains('held ready delayed', reply[4] or 'none') then return reply end
 -- No other client can take the id before this script ends.
-states = 'held ready delayed further'
+states = 'held ready delayed'
 local other = reply
 while other[4] do
   start = 1
   skip = 0
   holders = nil
-  other = search()
+  other = search(true)
   if other[4] == 'ready' and reply[4] == 'delayed' then reply[4] = 'ready' end
   if type(other[5]) == 'table' then reply[5] = other[5] end
 end

@@ -1,6 +1,6 @@
 import { exposing, lua } from "../base/lua.ts";
 import { script } from "../base/script.ts";
-import { LOOKUP, MAX_UNINDEXED } from "./id_index.ts";
+import { LOOKUP, MAX_UNINDEXED, MAX_UNINDEXED_BYTES } from "./id_index.ts";
 
 /** One step indexes this many jobs, or about this many bytes. */
 const MAX_JOBS = 400;
@@ -56,7 +56,7 @@ end
 
 local function move_list(key)
   local length = call('LLEN', key)
-  if length < ${MAX_UNINDEXED / 2} then return 0 end
+  if length < ${MAX_UNINDEXED / 2} and length * state.largest < ${MAX_UNINDEXED_BYTES} then return 0 end
   while length > 0 and page_size() > 0 do
     local records = call('LRANGE', key, 0, page_size() - 1)
     local last = records[#records]

@@ -17,6 +17,8 @@ import { lua } from "../base/lua.ts";
 
 /** A search reads at most this many jobs of a key before it asks for an index. */
 export const MAX_UNINDEXED = 500;
+/** A script reads about this many bytes of a key that has no index. */
+export const MAX_UNINDEXED_BYTES = 1_500_000;
 
 /** The part that keeps indexes current. */
 export const INDEXING = lua`

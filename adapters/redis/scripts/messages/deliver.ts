@@ -16,13 +16,11 @@ import { script } from "../base/script.ts";
 import { ADD } from "../enqueue/add.ts";
 import { ARRIVALS } from "../enqueue/arrivals.ts";
 import { INDEX_MORE } from "../ids/build_index.ts";
-import { LOOKUP, MAX_UNINDEXED } from "../ids/id_index.ts";
+import { LOOKUP, MAX_UNINDEXED, MAX_UNINDEXED_BYTES } from "../ids/id_index.ts";
 import { ENDED } from "../storage/ended.ts";
 import { SIGNAL_NAMES } from "../storage/waits.ts";
 import { GROUPS } from "./groups.ts";
 
-/** Without an index, a search reads about this many bytes of one key. */
-const MAX_BYTES = 1_500_000;
 /** Each message lets it read this many more jobs. */
 const JOBS_PER_MESSAGE = 4;
 
@@ -73,11 +71,11 @@ local function search_key(search, command, key)
   if not next(search.open) or command == 'ZRANGE' and search_index(search, key) then return end
   local seen, bytes = 0, 0
   while next(search.open) do
-    if not search.reads_all and (seen >= search.most or bytes >= ${MAX_BYTES}) then
+    if not search.reads_all and (seen >= search.most or bytes >= ${MAX_UNINDEXED_BYTES}) then
       search.is_partial = true
       return
     end
-    local most = math.min(search.most, math.max(1, seen, math.floor(${MAX_BYTES} / state.largest)))
+    local most = math.min(search.most, math.max(1, seen, math.floor(${MAX_UNINDEXED_BYTES} / state.largest)))
     local some, fields = read_from_end(command, key, seen, most)
     for i = #some, 1, -1 do
       seen = seen + 1
