@@ -473,6 +473,14 @@ export const ADAPTERS: readonly Mutant[] = [
     tests: ["tests/brokers/redis/rights.test.ts"],
   },
   {
+    name: "redis-ref-head",
+    loses: "a ref names no other dead letter after a failover",
+    file: "adapters/redis/scripts/admin/refs.ts",
+    search: "if not job or head_of(job.record) == head then return job end",
+    replace: "if job then return job end",
+    tests: ["tests/brokers/redis/refs.test.ts"],
+  },
+  {
     name: "redis-undeliverable",
     loses: "a job that is too large for a response holds up no other",
     file: "adapters/redis/scripts/delivery/pick.ts",
