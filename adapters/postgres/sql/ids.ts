@@ -27,7 +27,7 @@ const KEEPS_OUT_UNIQUE = `${WAITS_AS_UNIQUE} and (not _latest or key <> _key)`;
 export const ID_KEY_COLUMN = `
 alter table eddy.seen add key text;
 for _function in select oid from pg_proc where pronamespace = 'eddy'::regnamespace
-  and proname in ('take_id', 'take_done_id', 'take_unique_id', 'free_id')
+  and proname in ('take_id', 'take_done_id', 'take_unique_id', 'free_id', 'cancel_job')
 loop
   execute format('drop function %s', _function);
 end loop;

@@ -9,10 +9,10 @@ import { HAS_MESSAGES } from "./messages.ts";
 const IS_PACED = "turn = 0 and is_paced";
 
 /** Delivers messages, except in a caller's transaction, which would keep the locks. */
-const DELIVER = `if not _args ? 'isWithin' and ${HAS_MESSAGES} then perform eddy.deliver(_name); end if;`;
+export const DELIVER = `if not _args ? 'isWithin' and ${HAS_MESSAGES} then perform eddy.deliver(_name); end if;`;
 
 /** Ends a read. In a caller's transaction, it undoes what the read has changed, and so releases its locks. */
-const UNLOCK = `if _args ? 'isWithin' then raise sqlstate 'EDUND'; end if;
+export const UNLOCK = `if _args ? 'isWithin' then raise sqlstate 'EDUND'; end if;
 exception when sqlstate 'EDUND' then null;`;
 
 /** Opening, looking at and managing a queue. */
@@ -167,7 +167,20 @@ begin
   return _job;
 end $$;
 
--- The same, and locks a job that is not done, so that no claim takes it meanwhile.
+-- Locks a job that was found, so that no claim takes it meanwhile. Returns null if it has changed.
+create or replace function eddy.wait_and_lock(_job eddy.jobs) returns eddy.jobs language plpgsql as $$
+begin
+  -- The lease comes first, as for a verdict.
+  perform from eddy.leases where queue = _job.queue and n = _job.lease and is_open for update;
+  select * into strict _job from eddy.jobs where place = _job.place
+    and (queue, state, lease) is not distinct from (_job.queue, _job.state, _job.lease) for update;
+  return _job;
+exception when no_data_found then
+  -- Leaving the block releases both locks, which could deadlock with the job's next lease.
+  return null;
+end $$;
+
+-- Does what find_job does, and locks a job that is not done.
 create or replace function eddy.lock_job(_queue eddy.queues, _id text, _states text[], _now bigint)
 returns eddy.jobs language plpgsql as $$
 declare _job eddy.jobs;
@@ -175,17 +188,20 @@ begin
   loop
     _job := eddy.find_job(_queue, _id, _states, _now);
     if _job.id is null or _job.state = 'done' then return _job; end if;
-    begin
-      -- The lease comes first, as for a verdict.
-      perform from eddy.leases where queue = _queue.n and n = _job.lease and is_open for update;
-      select * into strict _job from eddy.jobs where place = _job.place
-        and (queue, state, lease) is not distinct from (_job.queue, _job.state, _job.lease) for update;
-      return _job;
-    exception when no_data_found then
-      -- The job has changed. Leaving the block releases both locks, which could deadlock with its next lease.
-      null;
-    end;
+    _job := eddy.wait_and_lock(_job);
+    if _job.id is not null then return _job; end if;
   end loop;
+end $$;
+
+-- Returns a job with the signals that are still on their way to it.
+create or replace function eddy.with_posted(_job eddy.jobs, _posted eddy.messages[]) returns eddy.jobs
+language plpgsql immutable as $$
+begin
+  if cardinality(_posted) = 0 then return _job; end if;
+  select coalesce(_job.signals, '[]')::jsonb || coalesce(jsonb_agg(jsonb_build_array(name, value) order by n), '[]')
+  into _job.signals
+  from unnest(_posted) m where eddy.is_for(m, _job) and name <> all (eddy.names_of(_job.signals::jsonb));
+  return _job;
 end $$;
 
 create or replace function eddy.find(_name text, _args jsonb, out reply text, out bodies bytea)
@@ -211,37 +227,40 @@ begin
     if found then _job := _last; end if;
   end if;
   -- A worker asks for a held job only. It counts the signals that it has seen, so it gets no undelivered one.
-  if cardinality(_posted) > 0 and _states <> '{held}' and _job.state <> 'done' then
-    select coalesce(_job.signals, '[]')::jsonb || coalesce(jsonb_agg(jsonb_build_array(name, value) order by n), '[]')
-    into _job.signals
-    from unnest(_posted) m where eddy.is_for(m, _job) and name <> all (eddy.names_of(_job.signals::jsonb));
-  end if;
+  if _states <> '{held}' and _job.state <> 'done' then _job := eddy.with_posted(_job, _posted); end if;
   select ${FOUND_JOBS}, string_agg(body, '') into reply, bodies from unnest(array[_job]) j where id is not null;
   ${UNLOCK}
 end $$;
 
--- Deletes a job. It must be locked, and so must its lease.
-create or replace function eddy.cancel_job(_queue eddy.queues, _job eddy.jobs, _now bigint, _answers boolean)
+-- Deletes jobs. They must be locked, and so must their leases.
+create or replace function eddy.cancel_jobs(_queue eddy.queues, _jobs eddy.jobs[], _now bigint, _answers boolean)
 returns void language plpgsql as $$
+declare _job eddy.jobs;
 begin
-  if _job.state = 'held' then
-    update eddy.leases set cancelled = cancelled || _job.id where queue = _queue.n and n = _job.lease and is_open;
-    perform eddy.announce(_queue, _job.id);
-    -- The row keeps its turn until the handler has ended.
-    update eddy.jobs set state = 'cancelled', dedupe_ms = null, headers = null, saved = null, body = ''
-    where place = _job.place;
-    delete from eddy.appends where place = _job.place;
-  else delete from eddy.jobs where place = _job.place;
-  end if;
-  if _job.state = 'delayed' then perform eddy.count_delayed(_queue.n, -1); end if;
-  perform eddy.deleted(_queue, _job, _now);
-  perform eddy.notify_family(_job, _answers);
-  perform eddy.report(_queue.n, hashtext(_job.id), 'e');
-  perform eddy.note_deleted(_job);
+  -- In the order of their ids, so that an enqueue and this do not wait for each other.
+  for _job in select * from unnest(_jobs) order by id loop
+    if _job.state = 'held' then
+      update eddy.leases set cancelled = cancelled || _job.id where queue = _queue.n and n = _job.lease and is_open;
+      perform eddy.announce(_queue, _job.id);
+      -- The row keeps its turn until the handler has ended.
+      update eddy.jobs set state = 'cancelled', dedupe_ms = null, headers = null, saved = null, body = ''
+      where place = _job.place;
+      delete from eddy.appends where place = _job.place;
+    else delete from eddy.jobs where place = _job.place;
+    end if;
+    perform eddy.forget_id(_job);
+    perform eddy.notify_family(_job, _answers);
+    perform eddy.report(_queue.n, hashtext(_job.id), 'e');
+    perform eddy.note_deleted(_job);
+  end loop;
+  perform eddy.count_delayed(_queue.n, -count(*)) from unnest(_jobs) where state = 'delayed';
+  -- Only now, because a job that gets its turn leaves the place in which it was to be deleted.
+  perform eddy.call_next(_queue, key, _now) from unnest(_jobs) where turn = 0;
   perform eddy.update_groups(_now);
 end $$;
 
 -- Deletes a job, unless it is done. Returns its state. With "all", the other unfinished jobs of its id go too.
+-- Workers of version 10 may leave that out, or send "onlyDead". Taking more would lose a job during a deploy.
 create or replace function eddy.cancel(_name text, _args jsonb, out reply text)
 language plpgsql ${PLANS} as $$
 declare
@@ -258,7 +277,7 @@ begin
   reply := coalesce(reply, to_json(eddy.state_of(_job, _now))::text);
   if reply is null or _job.state = 'done' then return; end if;
   while _job.id is not null loop
-    perform eddy.cancel_job(_queue, _job, _now, true);
+    perform eddy.cancel_jobs(_queue, array[_job], _now, true);
     exit when not _all;
     _job := eddy.lock_job(_queue, _id, '{held,ready,delayed}', _now);
   end loop;
@@ -286,7 +305,7 @@ begin
   if not _args ? 'isWithin' then perform eddy.trim_kept(_queue.n, null, _now); end if;
 end $$;
 
--- Makes delayed jobs and dead letters ready, behind all others.
+-- Makes delayed jobs and dead letters ready, in this order and behind all others.
 create or replace function eddy.revive(_queue eddy.queues, _places bigint[], _now bigint) returns void
 language plpgsql as $$
 declare
@@ -304,11 +323,12 @@ begin
     state = case when key is null or turn = 0 then 'ready' else 'line' end,
     turn = case when key is not null then coalesce(turn, 1) end
   from unnest(_places) with ordinality p (place, n) where j.place = p.place and j.place = any (_places);
-  perform eddy.call_next(_queue, key, _now) from unnest(_keys) key;
+  perform eddy.call_next(_queue, key, _now, true) from unnest(_keys) key;
   perform eddy.update_groups(_now);
   perform eddy.announce(_queue);
 end $$;
 
+-- Workers of version 10 may send "due", to take only a delayed job with that time.
 create or replace function eddy.run_now(_name text, _args jsonb, out reply text)
 language plpgsql ${PLANS} as $$
 declare

@@ -104,7 +104,7 @@ begin
         perform eddy.remember_ended(_queue.n, _m.id, _now);
       end if;
     elsif _m.kind = 'cancel' then
-      perform eddy.cancel_job(_queue, _job, _now, _m.sender_queue is not null);
+      perform eddy.cancel_jobs(_queue, array[_job], _now, _m.sender_queue is not null);
       _job := null;
     elsif eddy.is_for(_m, _job) then
       if _m.kind = 'answer' and _length + length(_m.name || _m.value) > ${2 * MOST_SIGNALS_LENGTH} then

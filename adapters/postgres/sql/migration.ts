@@ -14,6 +14,7 @@ import { MESSAGE_TABLE, MESSAGES } from "./messages.ts";
 import { MOVING } from "./moving.ts";
 import { PAIR } from "./pair.ts";
 import { RECORD_TABLE, RECORDS } from "./records.ts";
+import { REFS } from "./refs.ts";
 import { SAVED } from "./saved.ts";
 import { SETTLE } from "./settle.ts";
 import { SIGNAL_COLUMNS, SIGNALS } from "./signals.ts";
@@ -139,6 +140,7 @@ begin
     ${PAIR}
     ${TIDY}
     ${MANAGE}
+    ${REFS}
     ${MOVING}
     ${HISTORY}
     ${RECORDS}
