@@ -67,6 +67,8 @@ function oneTurnAtATime(step: Step): Step[] {
       return [{ ...step, settle: plain(step.settle).slice(0, 1) }];
     case "redrive":
       return [{ ...step, limit: 1 }];
+    case "changeRefs":
+      return [{ ...step, jobs: step.jobs.slice(0, 1) }];
     case "settleLease":
     case "open":
       return [];
@@ -116,13 +118,18 @@ function withRestedKeys(sequence: Step[]): Step[] {
   });
 }
 
-/** Returns a result with bodies as texts and without tokens, which differ between adapters. */
+/** Returns a result with bodies as texts, and without the texts of tokens and refs, which are opaque. */
 function comparable(result: unknown): unknown {
   if (Array.isArray(result)) return result.map(comparable);
   if (typeof result !== "object" || result === null) return result;
   const entries = Object.entries(result).filter(([key, value]) => key !== "token" && value !== undefined);
   return Object.fromEntries(
-    entries.map(([key, value]) => [key, key === "body" ? Buffer.from(value).toString() : comparable(value)]),
+    entries.map(([key, value]) => {
+      // The contract gives a renewal's ids no order.
+      if (key === "cancelled") return [key, value.toSorted()];
+      if (key === "ref") return [key, typeof value];
+      return [key, key === "body" ? Buffer.from(value).toString() : comparable(value)];
+    }),
   );
 }
 

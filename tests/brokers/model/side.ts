@@ -6,6 +6,7 @@ import type {
   Delivery,
   FollowUp,
   NewJob,
+  PeekedJob,
   QueueRules,
   Settlement,
 } from "../../../src/broker.ts";
@@ -21,6 +22,9 @@ export interface SideOptions {
   readonly isOrderExact: boolean;
 }
 
+const refsOf = (jobs: readonly PeekedJob[]) => jobs.map(({ ref }) => ref!);
+const byBody = (a: PeekedJob, b: PeekedJob) => Buffer.from(a.body).compare(Buffer.from(b.body));
+
 /** One side of a comparison: it turns steps into calls to a queue, with its own deliveries. */
 export class Side {
   readonly #brokers: readonly Broker[];
@@ -29,6 +33,8 @@ export class Side {
   readonly #deliveries: Delivery[] = [];
   readonly #claims: { request: ClaimRequest; over: number }[] = [];
   readonly #jobIds: string[] = [];
+  /** The refs whose jobs a call has changed. They never name a job again. */
+  readonly #spentRefs: string[] = [];
   #hasKeys = false;
   #lastEnqueue: [requestId: string, jobs: NewJob[]] = ["none", []];
 
@@ -90,7 +96,7 @@ export class Side {
         const isAnyOrder = state === "held" || (state === "ready" && (search !== "" || this.#hasKeys));
         if (isOrderExact && !isAnyOrder) return queue.peek!(state, limit, { search, newestFirst });
         const all = await queue.peek!(state, 1000, { search, newestFirst });
-        return all.toSorted((a, b) => Buffer.from(a.body).compare(Buffer.from(b.body)));
+        return all.toSorted(byBody);
       }
       case "clear":
         return queue.clear!(step.states);
@@ -101,6 +107,18 @@ export class Side {
       case "cancel":
       case "runNow":
         return queue[step.do]!(this.#jobId(step.job));
+      case "findRefs":
+        return queue.findRefs!([...this.#spentRefs, ...refsOf(await this.#listed(step.jobs))], true);
+      case "changeRefs": {
+        // A change may give the key's next job its turn, and an engine may or may not give that a new ref.
+        const jobs = (await this.#listed(step.jobs)).filter(
+          ({ key }, at, all) => key === undefined || at === all.findIndex((one) => one.key === key),
+        );
+        const refs = refsOf(jobs);
+        const changed = await queue.changeRefs!(step.action, [...this.#spentRefs, ...refs]);
+        this.#spentRefs.push(...changed);
+        return changed.map((ref) => refs.indexOf(ref));
+      }
       case "limitKey":
         return queue.limitKey!(step.key, step.limit);
       case "pause":
@@ -114,6 +132,15 @@ export class Side {
   async isAmbiguous(job: number): Promise<boolean> {
     const lists = await Promise.all(STATES.map((state) => this.#queues[0]!.peek!(state, 1000)));
     return lists.flat().filter(({ id, state }) => id === this.#jobId(job) && state !== "done").length > 1;
+  }
+
+  /** Lists the jobs that have refs, and returns the chosen ones. Their bodies give both sides the same order. */
+  async #listed(choices: readonly number[]): Promise<PeekedJob[]> {
+    const all: PeekedJob[] = [];
+    for (const state of STATES)
+      if (state !== "done") all.push(...(await this.#queues[0]!.peek!(state, 1000)));
+    all.sort(byBody);
+    return [...new Set(choices.flatMap((choice) => all[choice % all.length] ?? []))];
   }
 
   /** Opens the queue on each connection, and returns its memo. */

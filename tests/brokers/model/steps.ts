@@ -10,6 +10,7 @@ import type {
   KeyLimit,
   NewJob,
   QueueRules,
+  RefAction,
   Save,
   Verdict,
 } from "../../../src/broker.ts";
@@ -31,6 +32,8 @@ export type Step =
   | { do: "redrive"; ids: string[] | undefined; limit: number }
   | { do: "find"; job: number; states: JobState[] }
   | { do: "cancel" | "runNow"; job: number }
+  | { do: "findRefs"; jobs: number[] }
+  | { do: "changeRefs"; over: number; action: RefAction; jobs: number[] }
   | { do: "pause"; forMs: number | undefined }
   | { do: "enqueueAgain" | "resume" | "sizes" };
 
@@ -106,6 +109,7 @@ export function steps(job: fc.Arbitrary<NewJob>, rules: QueueRules[], windowMs: 
     });
   const leases = fc.array(few, { maxLength: 3 });
   const which = fc.nat({ max: 20 });
+  const some = fc.uniqueArray(which, { maxLength: 6 });
   const over = fc.nat({ max: 1 });
   return fc.oneof(
     step(7, "enqueue", { jobs: fc.array(job, { maxLength: 12 }) }),
@@ -141,6 +145,8 @@ export function steps(job: fc.Arbitrary<NewJob>, rules: QueueRules[], windowMs: 
     step(2, "find", { job: which, states: fc.oneof(fc.constant(STATES), fc.subarray(STATES)) }),
     step(2, "cancel", { job: which }),
     step(2, "runNow", { job: which }),
+    step(1, "findRefs", { jobs: some }),
+    step(3, "changeRefs", { over, action: fc.constantFrom("delete", "run"), jobs: some }),
     step(1, "pause", { forMs: maybe(ms) }),
     step(2, "resume"),
   );
