@@ -15,7 +15,7 @@ import { Workerd } from "../../support/workerd.ts";
 import { STORES } from "../../support/workflow_stores.ts";
 import { describeHistory, judge } from "./judge.ts";
 import { Link } from "./links.ts";
-import { type Plan, planOf } from "./plan.ts";
+import { type Plan, planOf, type Shares } from "./plan.ts";
 import { type History, play, queuesOf } from "./play.ts";
 
 /** Plays one history at a time, with its own queues and apps. */
@@ -32,7 +32,7 @@ interface Host {
 function hostOf(server: Pick<Host, "stop">, connect: (link: Link) => Broker | Promise<Broker>): Host {
   async function lane(n: number): Promise<Lane> {
     const queues = queuesOf(`lane${n}`);
-    const links = [new Link(), new Link(), new Link(), new Link()];
+    const links = Array.from({ length: 6 }, () => new Link());
     const apps = links.map((link) =>
       createJobs({
         queues: Object.values(queues),
@@ -100,7 +100,7 @@ export async function playSeeds(
   name: string,
   seeds: readonly number[],
   lanes: number,
-  share?: number,
+  shares?: Shares,
 ): Promise<string[]> {
   const host = await HOSTS[name]();
   const waiting = [...seeds];
@@ -109,7 +109,7 @@ export async function playSeeds(
     const lane = await host.lane(n);
     while (waiting.length > 0) {
       const seed = waiting.shift();
-      const history = await lane.play(planOf(seed, share));
+      const history = await lane.play(planOf(seed, shares));
       const broken = judge(history, name === "nats");
       if (broken.length > 0)
         reports.push(`${name}, seed ${seed}, ${broken.join("; ")}\n${describeHistory(history)}`);

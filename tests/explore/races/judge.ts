@@ -6,6 +6,14 @@
  *
  * @module
  */
+import {
+  describeAction,
+  hasMovedOn,
+  judgeActions,
+  mayHaveChanged,
+  type RefCall,
+  refCallsOf,
+} from "./judge_actions.ts";
 import { HOUR_MS } from "./plan.ts";
 import type { Attempt, Call, History } from "./play.ts";
 
@@ -28,13 +36,17 @@ const mayBeGone = (remover: Remover, by: number) => remover?.begin < by;
 const isAccepted = ({ enqueue }: Job) => enqueue.answer === "accepted";
 const isOlder = (job: Job, than: Job) => job.enqueue.end < than.enqueue.begin;
 const isOwn = (call: Call, job: Job) => call.customer === job.enqueue.customer;
+/** Only the app can redrive by id. */
+const namesKey = ({ verb, isFor }: Call) => (isFor && verb !== "redrive") || verb.endsWith("Key");
 const isKeptOut = ({ answer }: Call) => answer === "duplicate" || answer === "refused";
 const startsAfter = (job: Job, tick: number) => job.attempts.some(({ begin }) => begin > tick);
 const endedAs = (job: Job, outcomes: readonly string[], by = Infinity) =>
   job.attempts.some(({ outcome, end }) => outcomes.includes(outcome) && end < by);
 
-/** Returns the first promise that each id's calls break. */
+/** Returns the first promise that the operator's actions break, or else the first for each id's calls. */
 export function judge(history: History, isNats = false): string[] {
+  const ofActions = judgeActions(history);
+  if (ofActions !== undefined) return [ofActions];
   return ["a", "b"].flatMap((id) => {
     const broken = judgeId(history, id, isNats);
     return broken === undefined ? [] : `${id}: ${broken}`;
@@ -42,7 +54,7 @@ export function judge(history: History, isNats = false): string[] {
 }
 
 function judgeId({ kind, attempts, left, ...history }: History, id: string, isNats: boolean) {
-  const calls = history.calls.filter((call) => call.id === id);
+  const calls = [...history.calls, ...refCallsOf(history.actions ?? [])].filter((call) => call.id === id);
   const of = (...verbs: string[]) => calls.filter(({ verb }) => verbs.includes(verb));
   const all: Job[] = of("enqueue").map((enqueue) => {
     const { n } = enqueue.job;
@@ -58,16 +70,30 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     ({ enqueue }) =>
       !isKeptOut(enqueue) || (isNats && kind === "untilStarted" && enqueue.answer === "duplicate"),
   );
-  const redrives = of("runNow", "redrive", "redriveKey").filter(
-    ({ answer, error }) => error || answer === "dead" || (answer?.changed ?? answer) > 0,
-  );
+  const byRef = (job: Job, ...verbs: string[]) =>
+    (of(...verbs) as RefCall[]).filter((call) => call.listed.n === job.n && mayHaveChanged(call));
+  const redrives = [
+    ...of("runNow", "redrive", "redriveKey").filter(
+      ({ answer, error }) => error || answer === "dead" || (answer?.changed ?? answer) > 0,
+    ),
+    ...of("runRef", "restartRef").filter(
+      (call) => mayHaveChanged(call) && (call.isOfRun || call.listed.state === "dead"),
+    ),
+  ];
   const isRedriven = (by: number) => redrives.some(({ begin }) => begin < by);
 
+  /** False if the call must spare the job. Not promised: a slow call spares a run that gets the id meanwhile. */
+  const mayTake = (call: Call, job: Job) =>
+    call.listed
+      ? call.listed.n === job.n
+      : !namesKey(call) || isOwn(call, job) || (isRun && job.enqueue.end > call.begin);
   /** True if the call says that it removed a job. A cancel only asks a run to end. */
-  const reports = ({ verb, answer }: Call) =>
-    verb === "delete"
-      ? answer === true
-      : verb === "cancel" && !isRun && [...UNFINISHED, "dead"].includes(answer);
+  function reports({ verb, answer, listed, isOfRun }: Call): boolean {
+    if (verb === "deleteRef") return answer === "changed" && (!isRun || isOfRun || listed.state === "dead");
+    if (verb === "cancelRef") return answer === "changed" && !isRun;
+    if (verb === "delete") return answer === true;
+    return verb === "cancel" && !isRun && [...UNFINISHED, "dead"].includes(answer);
+  }
   /** Debounced jobs of different keys have no order, so an older one can end last. */
   const outlasts = (other: Job, job: Job) =>
     isDebounced &&
@@ -91,8 +117,9 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     const waits =
       !startsAfter(job, end) && !endedAs(job, ["done"]) && (isRedriven(end) || !endedAs(job, ["dead"]));
     if (verb === "enqueue") return isLatest && waits && isOwn(call, job) && !isKeptOut(call);
-    // Not promised: a customer's slow call spares a job that is enqueued between its lookup and its write.
-    if (call.isFor && !isOwn(call, job) && job.enqueue.end < call.begin) return false;
+    if (!mayTake(call, job)) return false;
+    if (verb === "deleteRef" || verb === "cancelRef")
+      return mayHaveChanged(call) && (isRun || !hasMovedOn(call.listed, job.attempts, Infinity));
     if (verb === "deleteKey") return endedAs(job, ["dead"], end) && !startsAfter(job, end);
     if (verb === "cancelKey" || error) return verb === "delete" || verb.startsWith("cancel");
     if (!reports(call)) return false;
@@ -113,18 +140,35 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
         (isDebounced || endedAs(other, ["dead"], call.end)),
     );
   const mustSee = (call: Call, job: Job) =>
-    isAccepted(job) && job.enqueue.end < call.begin && !(call.isFor && mayBeHidden(call, job));
+    isAccepted(job) &&
+    job.enqueue.end < call.begin &&
+    (call.isFor ? !mayBeHidden(call, job) : !namesKey(call) || isOwn(call, job));
   const isStored = (call: Call, job: Job, remover: Remover) =>
     mustSee(call, job) && !mayBeGone(remover, call.end) && !mayBeReplaced(job, call.end);
-  const isComplete = ({ answer, error }: Call) => !error && !answer?.isIncomplete && !answer?.refused?.length;
+  const isComplete = ({ answer, error }: Call) =>
+    !error && !answer?.isIncomplete && !(isRun && answer?.refused?.length);
   const mayCancelRun = (job: Job) =>
     isRun &&
-    of("cancel", "cancelKey").some(
-      ({ verb, answer, error, end, ...call }) =>
-        end > job.enqueue.begin &&
-        (!call.isFor || call.customer === job.enqueue.customer || job.enqueue.end > call.begin) &&
-        (error || verb === "cancelKey" || UNFINISHED.includes(answer)),
-    );
+    (byRef(job, "cancelRef", "deleteRef").length > 0 ||
+      of("cancel", "cancelKey").some(
+        (call) =>
+          call.end > job.enqueue.begin &&
+          mayTake(call, job) &&
+          (call.error || call.verb === "cancelKey" || UNFINISHED.includes(call.answer)),
+      ));
+  const hurries = [
+    ...of("runNow").filter(({ answer, error }) => error || answer === "delayed"),
+    ...of("runRef").filter(mayHaveChanged),
+  ];
+  /** True if one of these calls may have taken the job between two ticks. */
+  const isAskedFor = (job: Job, some: readonly Call[], from: number, to: number) =>
+    some.some((call) => mayTake(call, job) && call.end > from && call.begin < to);
+  /** Counts the jobs in this state that calls say they have made ready. */
+  const madeReady = (state: string) =>
+    of("runNow").filter(({ answer }) => answer === state).length +
+    of("runRef").filter(({ answer, listed }) => answer === "changed" && listed.state === state).length;
+  const ended = (outcome: string) =>
+    all.flatMap((job) => job.attempts).filter((one) => one.outcome === outcome).length;
   const wasSeenDead = (job: Job, by: number) =>
     lookups.some(({ answer, end }) => answer?.n === job.n && answer.state === "dead" && end < by);
 
@@ -162,11 +206,12 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     );
 
   const facts: Record<string, boolean> = {
-    "A call fails only if it loses a reply, or could hit another customer's job": calls.every(
+    "A call fails only if it loses a reply, or could hit another customer's run": calls.every(
       (call) =>
         !call.error ||
         history.calls.some((one) => one.losesReply && one.caller === call.caller) ||
-        (call.error.startsWith("IdTakenError") &&
+        (isRun &&
+          call.error.startsWith("IdTakenError") &&
           jobs.some((job) => !isOwn(call, job) && job.enqueue.begin < call.end)),
     ),
     "21: a due job starts": all.every(({ left }) => !left?.startsWith("stalled")),
@@ -180,6 +225,28 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
         of("cancelKey").some(
           ({ error, begin, end }) => error || (enqueue.begin < end && enqueue.end > begin),
         ),
+    ),
+    "27: a job starts early or again only if a call has named it": jobs.every((job) =>
+      job.attempts.every(({ begin }, at) => {
+        const before = job.attempts[at - 1];
+        if (before) return before.outcome !== "dead" || isAskedFor(job, redrives, before.end, begin);
+        // A run that was cancelled before it began can be restarted.
+        const causes = [...hurries, ...byRef(job, "restartRef")];
+        return job.enqueue.job.delayMs !== HOUR_MS || isAskedFor(job, causes, job.enqueue.begin, begin);
+      }),
+    ),
+    "27: only one call reports that it made a job ready":
+      isRun ||
+      (madeReady("dead") <= ended("dead") &&
+        // A cancel by key may delay the key's jobs.
+        (of("cancelKey").length > 0 ||
+          madeReady("delayed") <=
+            ended("retry") + all.filter(({ enqueue }) => enqueue.job.delayMs > 0).length)),
+    "27: a run that is reported as cancelled ends": jobs.every(
+      (job) =>
+        job.left !== "delayed" ||
+        isRedriven(Infinity) ||
+        byRef(job, "cancelRef", "deleteRef").every(({ answer }) => answer !== "changed"),
     ),
     "23: a lookup shows only a stored job": lookups.every(
       ({ answer, end }) => !answer || jobs.some(({ n, enqueue }) => n === answer.n && enqueue.begin < end),
@@ -206,8 +273,17 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
       !isAccepted(job) ||
       job.left ||
       endedAs(job, ["done"]) ||
-      (endedAs(job, ["sleeps"]) && of("runNow")[0]) ||
+      (endedAs(job, ["sleeps"]) && isAskedFor(job, hurries, job.attempts[0].end, Infinity)) ||
       mayCancelRun(job),
+    "27: a job that is reported as ready runs": (job, remover) =>
+      byRef(job, "runRef", "restartRef").every(
+        ({ answer, listed, begin, isOfRun }) =>
+          answer !== "changed" ||
+          remover ||
+          startsAfter(job, begin) ||
+          mayCancelRun(job) ||
+          (!isOfRun && listed.state === "delayed" && endedAs(job, ["sleeps"]) && !job.left),
+      ),
     "23: a lookup shows no job that is gone": (job, remover) =>
       lookups.every(({ answer, begin }) => answer?.n !== job.n || !isGone(remover, begin)),
     "22: a call finds a job that is stored": (job, remover) =>
@@ -232,7 +308,7 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
       }),
     "26: a call by key changes each dead letter": (job, remover) =>
       of("deleteKey", "redriveKey")
-        .filter((call) => isComplete(call) && wasSeenDead(job, call.begin))
+        .filter((call) => isComplete(call) && isOwn(call, job) && wasSeenDead(job, call.begin))
         .every(({ end }) => mayBeGone(remover, end) || (isRedriven(end) && job.left !== "dead")),
   };
 
@@ -241,6 +317,9 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
       of("cancel", "delete").every((call) => sparesSuccessors(why, call)),
     "23: a call that reports a job has taken one": (why) =>
       calls.filter(reports).every((call) => takenBy(why, call)[0] || sharesFinished(why, call)),
+    "26: a call by key has taken the jobs that it counts": (why) =>
+      isRun ||
+      of("cancelKey", "deleteKey").every((call) => takenBy(why, call).length >= (call.answer?.changed ?? 0)),
     "23: a job that is gone holds no id": (why) => keptOut.every((call) => holders(why, call).length > 0),
     "A duplicate has its holder's key, and a refused job has another": (why) =>
       keptOut.every((call) =>
@@ -296,7 +375,7 @@ function* explanations(
 }
 
 /** Returns a history as lines, in the order of its events. */
-export function describeHistory({ kind, calls, attempts, left }: History): string {
+export function describeHistory({ kind, calls, actions, attempts, left }: History): string {
   const lines = [
     ...calls.map(({ begin, end, caller, verb, id, job, answer, error, losesReply, customer, isFor }) => {
       const call = [
@@ -309,6 +388,12 @@ export function describeHistory({ kind, calls, attempts, left }: History): strin
       ];
       return { begin, end, text: `${call.filter(Boolean).join(" ")} -> ${error ?? JSON.stringify(answer)}` };
     }),
+    ...actions.map((action) => ({ begin: action.begin, end: action.end, text: describeAction(action) })),
+    ...[...new Set(actions.flatMap(({ listed }) => listed))].map(({ begin, end, n, state, ref }) => ({
+      begin,
+      end,
+      text: `operator: lists job ${n} -> ${state}, ${ref}`,
+    })),
     ...attempts.map(({ begin, end, n, outcome }) => ({ begin, end, text: `job ${n} runs -> ${outcome}` })),
   ].sort((a, b) => a.begin - b.begin);
   const ticks = lines.flatMap(({ begin, end }) => [begin, end]).sort((a, b) => a - b);

@@ -1,5 +1,5 @@
 /**
- * Turns a seed into the calls of three callers on two ids. It fixes the calls, but not their timing.
+ * Turns a seed into the calls of three callers and an operator on two ids. It fixes them, but not their timing.
  *
  * @module
  */
@@ -47,6 +47,22 @@ export interface PlannedCall {
   readonly isFor?: boolean;
 }
 
+/** The operator lists jobs, and then acts on them by their refs. */
+export interface PlannedAction {
+  /** The routes for one job, for a queue's jobs, or for runs. */
+  readonly route: "job" | "jobs" | "runs";
+  readonly verb: "delete" | "cancel" | "redrive" | "run-now" | "restart";
+  readonly afterMs: number;
+  /** The time between the list and the action. */
+  readonly thinkMs: number;
+  /** True to leave out the first of several listed jobs. */
+  readonly spares: boolean;
+  /** True if a second server gets the same refs at the same time. */
+  readonly isDouble: boolean;
+  /** The server may lose a `reply` of the broker, and the operator the server's `response`. */
+  readonly loses: "reply" | "response" | undefined;
+}
+
 /** The distance and the clock of one app. */
 export interface Place {
   readonly oneWayMs: number;
@@ -60,16 +76,67 @@ export interface Plan {
   /** Each id then has keys of its own: one, or one for each customer. */
   readonly hasKeys: boolean;
   readonly callers: readonly (readonly PlannedCall[])[];
-  /** Those of the callers, of which the first also runs a worker, and that of a second worker. */
+  readonly actions: readonly PlannedAction[];
+  /** Those of the callers (the first also runs a worker), a second worker, and the operator's two servers. */
   readonly places: readonly Place[];
 }
 
 export const HOUR_MS = 3_600_000;
 
-/** @param share is the part of all histories in which callers of different keys share the ids. */
-export function planOf(seed: number, share = 0.4): Plan {
+/** Parts of all histories, from 0 to 1. */
+export interface Shares {
+  /** Callers of different keys share the ids. */
+  readonly customers?: number;
+  readonly operator?: number;
+}
+
+function placeOf(dice: Dice): Place {
+  return {
+    oneWayMs: dice.pick([0, 1, 3, 12]),
+    jitterMs: dice.pick([0, 0, 4, 12]),
+    skewMs: dice.pick([0, -300, 300]),
+  };
+}
+
+function actionsOf(dice: Dice, kind: Kind): PlannedAction[] {
+  const ofRuns = kind === "runs" ? 2 : 0;
+  const losses = dice.chance(0.3) ? 1 : 0;
+  return Array.from({ length: 4 }, () => ({
+    ...dice.weighted<Pick<PlannedAction, "route" | "verb">>([
+      [4, { route: "jobs", verb: "delete" }],
+      [2, { route: "jobs", verb: "redrive" }],
+      [3, { route: "job", verb: "run-now" }],
+      [1, { route: "job", verb: "cancel" }],
+      [1, { route: "job", verb: "delete" }],
+      [2 * ofRuns, { route: "runs", verb: "cancel" }],
+      [ofRuns, { route: "runs", verb: "delete" }],
+      [ofRuns, { route: "runs", verb: "redrive" }],
+      [ofRuns, { route: "runs", verb: "restart" }],
+    ]),
+    afterMs: dice.whole(0, 50),
+    thinkMs: dice.pick([0, dice.whole(0, 30), dice.whole(0, 120)]),
+    spares: dice.chance(0.4),
+    isDouble: dice.chance(0.3),
+    loses: dice.weighted([
+      [3, undefined],
+      [1, "response"],
+      [losses, "reply"],
+    ]),
+  }));
+}
+
+/** Gives some customers a call by their key, which must spare the others' jobs with the same id. */
+function withCallByKey(dice: Dice, calls: readonly PlannedCall[]): readonly PlannedCall[] {
+  if (dice.chance(0.7)) return calls;
+  const verb = dice.pick(["cancelKey", "cancelKey", "deleteKey", "redriveKey"] as const);
+  const call = { verb, id: "a", afterMs: dice.whole(0, 40), customer: calls[0].customer };
+  return calls.toSpliced(dice.whole(1, calls.length), 0, call);
+}
+
+/** Each part has its own dice, so that a seed keeps its calls when a part is added. */
+export function planOf(seed: number, { customers = 0.4, operator = 0.5 }: Shares = {}): Plan {
   const ofCustomers = new Dice(seed, "customers");
-  const isShared = ofCustomers.chance(share);
+  const isShared = ofCustomers.chance(customers);
   const isFor = ofCustomers.chance(0.5);
   const dice = new Dice(seed, "races");
   const kind = dice.pick([...KINDS, "latest", "reused"] as const);
@@ -78,7 +145,7 @@ export function planOf(seed: number, share = 0.4): Plan {
   // A redrive suspends several promises, so most histories have none.
   const revives = dice.chance(0.25) ? 2 : 0;
   const removes = isDebounced && dice.chance(0.5) ? 0 : 3;
-  // A call by key need not spare another key's job with the same id.
+  // With shared ids, `withCallByKey` adds these.
   const byKey = hasKeys && dice.chance(0.3) && !isShared ? 1 : 0;
   const losses = dice.chance(0.15) ? 0.15 : 0;
 
@@ -131,16 +198,14 @@ export function planOf(seed: number, share = 0.4): Plan {
     }
     return calls;
   };
-  const place = (): Place => ({
-    oneWayMs: dice.pick([0, 1, 3, 12]),
-    jitterMs: dice.pick([0, 0, 4, 12]),
-    skewMs: dice.pick([0, -300, 300]),
-  });
+  const callers = [caller("north"), caller("south"), caller(ofCustomers.pick(["north", "south", "west"]))];
+  const ofOperator = new Dice(seed, "operator");
   return {
     seed,
     kind,
     hasKeys,
-    callers: [caller("north"), caller("south"), caller(ofCustomers.pick(["north", "south", "west"]))],
-    places: [place(), place(), place(), place()],
+    callers: isShared ? callers.map((calls) => withCallByKey(ofCustomers, calls)) : callers,
+    actions: ofOperator.chance(operator) ? actionsOf(ofOperator, kind) : [],
+    places: [dice, dice, dice, dice, ofOperator, ofOperator].map(placeOf),
   };
 }

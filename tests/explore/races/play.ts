@@ -4,9 +4,11 @@
  * @module
  */
 import { IdTakenError, PermanentError, queue } from "../../../src/mod.ts";
+import { type Caller, numberIn, request, sleep, tick } from "./calls.ts";
+import { type Action, Operator } from "./operator.ts";
 import { HOUR_MS, type Kind, type Plan, type PlannedCall, type PlannedJob } from "./plan.ts";
 
-/** Times are ticks of one counter, so they give the order of events, whatever the clocks say. */
+/** All times are ticks. */
 export interface Call extends PlannedCall {
   readonly caller: number;
   readonly begin: number;
@@ -26,6 +28,7 @@ export interface Attempt {
 export interface History {
   readonly kind: Kind;
   readonly calls: Call[];
+  readonly actions: Action[];
   readonly attempts: Attempt[];
   /** The jobs that were unfinished or dead letters in the end. */
   left: { readonly n: number; readonly state: string }[];
@@ -33,21 +36,17 @@ export interface History {
 
 /** How long a due job may take to start, in milliseconds. */
 const PATIENCE_MS = 20_000;
-const TOKEN = "a-token-for-this-test";
 const LISTED = ["delayed", "ready", "running", "failed"];
 
 const playing = new Map<string, History>();
-let ticks = 0;
-
-const sleep = (ms: number) => (ms > 0 ? new Promise((resolve) => setTimeout(resolve, ms)) : undefined);
 
 async function work({ name, n, workMs, ending }): Promise<void> {
   const attempts = playing.get(name)?.attempts ?? [];
   const outcome = ending !== "sleeps" && attempts.some((one) => one.n === n) ? "done" : ending;
-  const attempt = { n, begin: ++ticks, end: Number.MAX_SAFE_INTEGER, outcome };
+  const attempt = { n, begin: tick(), end: Number.MAX_SAFE_INTEGER, outcome };
   attempts.push(attempt);
   await sleep(workMs);
-  attempt.end = ++ticks;
+  attempt.end = tick();
   if (outcome === "dead") throw new PermanentError("Refused");
   if (outcome === "retry") throw new Error("Try again");
 }
@@ -76,14 +75,7 @@ export function queuesOf(prefix: string): Record<Kind, object> {
   };
 }
 
-export interface Caller {
-  readonly jobs;
-  /** Lets the reply to the next request get lost. */
-  loseReply?(loses: boolean): void;
-}
-
-const numberIn = (body): number => (typeof body === "string" ? JSON.parse(body) : body)?.n;
-
+/** @param callers one for each of the plan's places. */
 export async function play(
   plan: Plan,
   queues: Record<Kind, object>,
@@ -92,7 +84,7 @@ export async function play(
   const { kind, hasKeys } = plan;
   const target = queues[kind];
   const name = `h${plan.seed}-${crypto.randomUUID().slice(0, 6)}`;
-  const history: History = { kind, calls: [], attempts: [], left: [] };
+  const history: History = { kind, calls: [], actions: [], attempts: [], left: [] };
   const unique = { latest: "latest", unordered: "latest", untilStarted: "untilStarted" }[kind];
   const shown = (job) => (job?.state ? { n: numberIn(job.body), state: job.state } : undefined);
 
@@ -111,24 +103,22 @@ export async function play(
     if (verb === "redrive") return (await app.redrive(target, { ids: [id] })).redriven;
     if (verb.endsWith("Key")) return jobs.bulk(verb.slice(0, -3), { key, queue: target });
     if (verb !== "get") return jobs[verb](target, id);
-    const url = `http://localhost${isFor ? `/for/${key}` : ""}/v1/queues/${target.name}/jobs/${id}?bodies=true`;
-    const response = await app.dashboard({ token: TOKEN })(
-      new Request(url, { headers: { authorization: `Bearer ${TOKEN}` } }),
-    );
-    if (!response.ok && response.status !== 404) throw new Error(await response.text());
-    return shown(await response.json());
+    const path = `${isFor ? `/for/${key}` : ""}/v1/queues/${target.name}/jobs/${id}?bodies=true`;
+    const { status, body } = await request(app, path);
+    if (status !== 200 && status !== 404) throw new Error(JSON.stringify(body));
+    return shown(body);
   }
 
   async function call(caller: number, planned: PlannedCall): Promise<void> {
     const { jobs, loseReply } = callers[caller];
     await sleep(planned.afterMs);
     loseReply?.(planned.losesReply === true);
-    const begin = ++ticks;
+    const begin = tick();
     const result = await answerOf(jobs, planned).then(
       (answer) => ({ answer }),
       (error) => ({ error: `${error.name}: ${error.message}` }),
     );
-    history.calls.push({ ...planned, caller, begin, end: ++ticks, ...result });
+    history.calls.push({ ...planned, caller, begin, end: tick(), ...result });
     loseReply?.(false);
   }
 
@@ -166,12 +156,18 @@ export async function play(
     );
   }
 
+  async function operate(): Promise<void> {
+    const operator = new Operator(callers.slice(4), target.name, `${name}-`);
+    for (const planned of plan.actions) history.actions.push(...(await operator.act(planned)));
+  }
+
   playing.set(name, history);
-  await Promise.all(
-    plan.callers.map(async (calls, caller) => {
+  await Promise.all([
+    ...plan.callers.map(async (calls, caller) => {
       for (const planned of calls) await call(caller, planned);
     }),
-  );
+    operate(),
+  ]);
   const left = await settle();
   history.left = left.map(({ n, state }) => ({ n, state }));
   await Promise.all(["a", "b"].map((id) => call(1, { verb: "find", id, afterMs: 0 })));

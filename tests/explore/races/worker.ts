@@ -8,6 +8,9 @@ const jobs = createJobs({ queues: Object.values(queues), plan: "paid", log() {} 
 export class EddyQueue extends jobs.QueueObject {}
 
 export default {
-  fetch: async (request) =>
-    Response.json(await play(await request.json(), queues, [{ jobs }, { jobs }, { jobs }])),
+  async fetch(request) {
+    const plan = await request.json();
+    const callers = plan.places.map(() => ({ jobs }));
+    return Response.json(await play(plan, queues, callers));
+  },
 };
