@@ -11,6 +11,7 @@ import { DIAGNOSIS } from "./diagnosis.ts";
 import { HTTP } from "./http.ts";
 import type { Mutant } from "./mutant.ts";
 import { NATS } from "./nats.ts";
+import { POSTGRES } from "./postgres.ts";
 import { SCHEDULES } from "./schedules.ts";
 import { WORKERS } from "./workers.ts";
 
@@ -80,6 +81,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SCHEDULES,
   ...ADAPTERS,
   ...NATS,
+  ...POSTGRES,
   ...DIAGNOSIS,
   ...HTTP,
   ...COMMANDS,
