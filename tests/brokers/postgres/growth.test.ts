@@ -59,7 +59,7 @@ describe.each(["no", "fresh", "stale"])("with %s statistics", (statistics) => {
     if (statistics === "fresh") await sql.unsafe(`analyze ${TABLES}`);
   }
 
-  test("find, cancel and runNow, for present and absent ids", async () => {
+  test("find, cancel and runNow, for present and absent ids and refs", async () => {
     const cost = async (count: number) => {
       const queue = await open({ running: 5 });
       await fill(queue, count, () => ({ delayMs: 1_000 }));
@@ -69,7 +69,11 @@ describe.each(["no", "fresh", "stale"])("with %s statistics", (statistics) => {
         await queue.runNow!(id),
         await queue.cancel!(id),
       ];
+      const refs = [(await queue.find!(`of-${count}-${count - 1}`))!.ref!];
       return pages(async () => {
+        expect(await queue.findRefs!(refs, true)).toHaveLength(1);
+        expect(await queue.changeRefs!("delete", refs)).toEqual(refs);
+        expect(await queue.changeRefs!("run", refs)).toEqual([]);
         expect(await all()).toEqual(["delayed", "delayed", "ready"]);
         expect(await all()).toEqual([undefined, undefined, undefined]);
       });
