@@ -105,6 +105,10 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     jobs.some(
       (next) => next !== job && (!isOlder(next, job) || outlasts(next, job)) && next.enqueue.begin < by,
     );
+  /** A restart enqueues the run again. Not promised: a delete that overlaps it takes more than the old result. */
+  const isRestarting = (job: Job, call: Call) =>
+    call.verb.startsWith("delete") &&
+    byRef(job, "restartRef").some(({ begin, end }) => begin < call.end && end > call.begin);
   const isReplaced = (job: Job, by: number) =>
     !isDebounced &&
     !isRedriven(by) &&
@@ -144,7 +148,10 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     job.enqueue.end < call.begin &&
     (call.isFor ? !mayBeHidden(call, job) : !namesKey(call) || isOwn(call, job));
   const isStored = (call: Call, job: Job, remover: Remover) =>
-    mustSee(call, job) && !mayBeGone(remover, call.end) && !mayBeReplaced(job, call.end);
+    mustSee(call, job) &&
+    !mayBeGone(remover, call.end) &&
+    !mayBeReplaced(job, call.end) &&
+    !isRestarting(job, call);
   const isComplete = ({ answer, error }: Call) =>
     !error && !answer?.isIncomplete && !(isRun && answer?.refused?.length);
   const mayCancelRun = (job: Job) =>
@@ -316,7 +323,12 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     "21: a call spares the job for which it has freed the id": (why) =>
       of("cancel", "delete").every((call) => sparesSuccessors(why, call)),
     "23: a call that reports a job has taken one": (why) =>
-      calls.filter(reports).every((call) => takenBy(why, call)[0] || sharesFinished(why, call)),
+      calls
+        .filter(reports)
+        .every(
+          (call) =>
+            takenBy(why, call)[0] || sharesFinished(why, call) || jobs.some((job) => isRestarting(job, call)),
+        ),
     "26: a call by key has taken the jobs that it counts": (why) =>
       isRun ||
       of("cancelKey", "deleteKey").every((call) => takenBy(why, call).length >= (call.answer?.changed ?? 0)),
