@@ -31,9 +31,6 @@ const SHARE_OF_REQUESTS = 0.6;
 const JOBS_PER_STEP = 100;
 const RUNS_PER_STEP = 4 * RUNS_AT_ONCE;
 
-/** The record with the result of a queue's last call that had a `requestId`. */
-const LAST_RESULT = "last-action";
-
 /** A step's outcome. It has tried the refs that are not `left`. */
 type Step<Counts> = Pick<RefResult, "refused" | "stale"> & {
   readonly counts: Counts;
@@ -163,28 +160,4 @@ async function inSteps<Counts extends Record<string, number>>(
 function without(refs: readonly string[], jobs: readonly Pick<PeekedJob, "ref">[]): string[] {
   const taken = new Set(jobs.map(({ ref }) => ref));
   return refs.filter((ref) => !taken.has(ref));
-}
-
-/**
- * Returns the first result again if a request is repeated. Otherwise the repeat after a lost response would find
- * only stale refs, and report that nothing was changed. A queue remembers only its last such request.
- */
-export async function onceFor<Result extends RefResult>(
-  { queue }: FullTarget,
-  requestId: string | undefined,
-  act: () => Promise<Result>,
-): Promise<Result> {
-  if (requestId === undefined) return act();
-  const [last] = (await queue.readRecords({ kind: "named", names: [LAST_RESULT] })).records;
-  if (last?.version === requestId) return JSON.parse(last.value);
-  const result = await act();
-  const write = {
-    name: LAST_RESULT,
-    ifVersion: last?.version,
-    version: requestId,
-    value: JSON.stringify(result),
-  };
-  // The jobs have changed, so the caller must get the result even if the broker has no room for this.
-  await queue.writeRecords([write], []).catch(() => {});
-  return result;
 }

@@ -80,6 +80,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       deleted: 0,
       stale: options.refs,
     });
+    expect(await app.post("delete", options)).toMatchObject({ deleted: 2 });
   });
 
   shared("missing or misplaced refs change nothing", async () => {
@@ -174,7 +175,8 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     expect(await app.post(`jobs/a/cancel?ref=${ref}`)).toMatchObject({ run: "sleeping" });
     await app.drain();
     const restart = () => app.post("runs/restart", { queue: app.work.name, refs: [ref] });
-    expect(await restart()).toEqual({ ...NONE, changed: 1 });
+    const replies = await Promise.all([restart(), restart()]);
+    expect(replies.map(({ changed }) => changed).sort()).toEqual([0, 1]);
     await app.drain();
     expect(await restart()).toEqual({ ...NONE, changed: 0, stale: [ref] });
     expect(await app.post(`jobs/a/cancel?ref=${ref}`)).toMatchObject({ code: "stale-ref" });

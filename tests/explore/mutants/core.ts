@@ -728,9 +728,9 @@ export const CORE: readonly Mutant[] = [
   {
     name: "cancel-all-of-an-id",
     loses: "a cancel ends every unfinished job with its id",
-    file: "src/producer/cancel.ts",
-    search: "{ all: true }",
-    replace: "{ all: false }",
+    file: "adapters/memory/queue.ts",
+    search: "while (this.#store.find(id, UNFINISHED, at) ?? this.#groupHolding(id)) cancelNext();",
+    replace: "",
     tests: [IDS],
   },
 ];
