@@ -131,6 +131,7 @@ export class Moving {
       const identity = identifyStored(this.#state.names, stored);
       const {
         state: _,
+        ref: _ref,
         cannotCancel: __,
         ...job
       } = peeked(

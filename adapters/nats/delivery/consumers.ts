@@ -96,6 +96,7 @@ export class Consumer {
 export class Consumers {
   readonly all: readonly Consumer[];
   readonly urgent: readonly Consumer[];
+  readonly source: Consumer | undefined;
   /** The one at which idle claims wait. */
   readonly primary: Consumer;
 
@@ -121,6 +122,7 @@ export class Consumers {
     }
     this.all = all;
     this.urgent = all.filter(({ kind }) => kind === "urgent");
+    this.source = all.find(({ kind }) => kind === "source");
     this.primary = all.find(
       (consumer) => consumer.kind === (source ? "source" : "main") && consumer.level === 1,
     ) as Consumer;

@@ -116,6 +116,11 @@ export class UniqueIds {
     if (note && (await this.#unfinished(api, id, note.value)).length === 0) await store.remove(api, note);
   }
 
+  /** True if a job with `unique` has had this id lately. */
+  async hasNote(api: JetStreamApi, id: string): Promise<boolean> {
+    return (await this.#note(api, id)).length > 0;
+  }
+
   /** Returns the records of an id's jobs that wait or run. */
   async jobsOf(api: JetStreamApi, id: string): Promise<JobEntry[]> {
     return this.#unfinished(api, id, await this.#note(api, id));

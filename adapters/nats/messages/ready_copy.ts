@@ -65,22 +65,31 @@ export async function storedSubject(
   return (duplicate && (await getMessage(api, stream, { seq: sequence }))?.subject) || subject;
 }
 
-/** Replaces the parked message of a plain job by a ready one. */
+/**
+ * Replaces the parked message of a plain job by a ready one. Returns false if another client came first.
+ *
+ * @param sent the server's reply, if the caller has published the copy.
+ */
 export async function makeReady(
   queue: NatsQueueState,
   api: JetStreamApi,
   stored: StoredMessage,
-): Promise<void> {
+  sent?: PubAck,
+): Promise<boolean> {
   const { subject, sequence } = stored;
   const copy = readyCopy(queue.names, stored);
-  const ack = await publishMessage(api, copy);
+  const ack = sent ?? (await publishMessage(api, copy));
   queue.stored(copy.subject);
   await queue.adoption.copied(api, stored, ack.sequence);
   await removeMessage(api, locationOf(queue.names, subject, sequence).stream, sequence);
+  return !ack.duplicate;
 }
 
+/** A discard is `repeated` if another one came first, and `tooLate` if a redrive may have. */
+export type Discard = "first" | "repeated" | "tooLate";
+
 /**
- * Removes the dead letter of a plain job. Returns false if a redrive came first.
+ * Removes the dead letter of a plain job.
  *
  * It first publishes an empty message with the id that a redrive would use. The server then drops the copy of
  * any later redrive as a duplicate.
@@ -89,7 +98,7 @@ export async function discardDead(
   { names }: NatsQueueState,
   api: JetStreamApi,
   stored: StoredMessage,
-): Promise<boolean> {
+): Promise<Discard> {
   const subject = names.subject + CLOCK_TAIL;
   const headers = toNats([
     [HEADER.messageId, redriveId(stored)],
@@ -100,10 +109,11 @@ export async function discardDead(
     { stream: names.jobs, subject, payload: "", headers },
   ]);
   const [ack] = acks;
-  const isFirst =
-    !ack?.duplicate || (await getMessage(api, names.jobs, { seq: ack.sequence }))?.subject === subject;
+  if (ack === undefined) return (await api.remove(names.dead, [stored.sequence])) > 0 ? "first" : "repeated";
+  const earlier = ack.duplicate ? await getMessage(api, names.jobs, { seq: ack.sequence }) : undefined;
   await removeMessage(api, names.dead, stored.sequence);
-  return isFirst;
+  if (!ack.duplicate) return "first";
+  return earlier?.subject === subject ? "repeated" : "tooLate";
 }
 
 function redriveId({ sequence, storedAt }: StoredMessage): string {

@@ -18,6 +18,7 @@ import { Lookup } from "./lookup.ts";
 import { Mail } from "./mail.ts";
 import type { CarryOut } from "./outbox.ts";
 import { JobRecords } from "./record_store.ts";
+import { NatsRefs } from "./refs.ts";
 import { Results } from "./results.ts";
 import { NatsSingleJobs } from "./single_jobs.ts";
 import { Sweeper } from "./sweeper.ts";
@@ -37,6 +38,7 @@ export class Tracking {
   readonly mail: Mail;
   readonly lookup: Lookup;
   readonly singleJobs: NatsSingleJobs;
+  readonly refs: NatsRefs;
   readonly sweeper: Sweeper;
 
   /** @param peer returns the same for any queue of the broker. */
@@ -59,6 +61,7 @@ export class Tracking {
     this.mail = new Mail(queue, this.records);
     this.lookup = new Lookup(queue, this.records, this.results, this.groups, this.uniqueIds);
     this.singleJobs = new NatsSingleJobs(this);
+    this.refs = new NatsRefs(this);
     this.sweeper = new Sweeper(this);
   }
 }
