@@ -196,7 +196,12 @@ export class NatsRefs {
   /** Carries out the job's record. For a stale ref, this completes an earlier call that has failed halfway. */
   async #finish(api: JetStreamApi, { entry, identity }: ListedJob): Promise<void> {
     const { records } = this.#deps;
-    if (entry === undefined || !isTracked(entry.value) || isSettling(entry.value)) return;
+    if (entry === undefined || !isTracked(entry.value)) return;
+    if (isSettling(entry.value)) {
+      // Lookups show the job as held until its ack is carried out, and its worker may have died.
+      if (entry.value.state === "done") await records.awaitEnd(api, entry.key);
+      return;
+    }
     await records.finish(api, entry);
     const { location } = identity;
     if (!isSameLocation(entry.value.message, location) && isLeftBehind(entry.value, identity))

@@ -14,8 +14,6 @@ import { walk } from "../streams/walk.ts";
 
 /** Of a stream with more messages, only the newest are read. */
 export const MAX_SCANNED = 10_000;
-/** The most ids whose places are kept from peeks. */
-const MAX_PEEKED = 200_000;
 /** Reading this many messages is as cheap as avoiding them. */
 const FEW_MESSAGES = 32;
 /** How many of the newest sequences are read before all others. Most lookups are for a new job. */
@@ -51,8 +49,6 @@ export class Scan {
   readonly #stream: string;
   readonly #isForPlainJobs: boolean;
   readonly #sequences = new Map<string, Set<number>>();
-  /** The sequence at which a peek has last seen each id. */
-  readonly #peeked = new Map<string, number>();
   readonly #searches = new Set<Search>();
   #created = "";
   /** The range of the sequences that were read, without its end. */
@@ -65,11 +61,6 @@ export class Scan {
     this.#isForPlainJobs = isForPlainJobs;
     this.#names = names;
     this.#stream = stream;
-  }
-
-  remember(messages: readonly StoredMessage[]): void {
-    if (this.#peeked.size > MAX_PEEKED) this.#peeked.clear();
-    for (const stored of messages) this.#peeked.set(identifyStored(this.#names, stored).id, stored.sequence);
   }
 
   /** Returns some messages of jobs with this id, if there are any that `accepts` accepts. */
@@ -118,13 +109,10 @@ export class Scan {
 
   async #load(api: JetStreamApi, id: string): Promise<StoredMessage[]> {
     const sequences = this.#sequences.get(id) ?? new Set();
-    const peeked = this.#peeked.get(id);
-    if (peeked !== undefined) sequences.add(peeked);
     const loading = [...sequences].map(async (seq) => {
       const stored = await getMessage(api, this.#stream, { seq });
       if (stored !== undefined && identifyStored(this.#names, stored).id === id) return [stored];
       sequences.delete(seq);
-      if (seq === peeked) this.#peeked.delete(id);
       return [];
     });
     return (await Promise.all(loading)).flat();

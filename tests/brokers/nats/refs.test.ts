@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { ACK, DEAD, ids, idsOf, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { atEveryMoment, interrupted } from "../../support/nats_races.ts";
+import { gated } from "../../support/nats_tap.ts";
 import { natsWorkers } from "../../support/nats_workers.ts";
 import { until } from "../../support/until.ts";
 
@@ -179,4 +180,25 @@ test("a source's job has a ref until its ack, although its message stays", async
   expect(await queue.changeRefs("delete", held)).toEqual([]);
   await settle(queue, deliveries, ACK);
   await until("the ref is stale", async () => (await queue.findRefs(held, false)).length === 0);
+});
+
+test("a delete ends the ack of a stalled worker, so that a repeated lookup gets further", async () => {
+  const [stalled, goOn] = [Promise.withResolvers(), Promise.withResolvers()];
+  const openWebSocket = gated(async (text) => {
+    if (!/PUB \S+\.(done|ended)\./.test(text)) return;
+    stalled.resolve();
+    await goOn.promise;
+  });
+  const [queue, worker] = [await nats.open("stalled"), await nats.open("stalled", {}, { openWebSocket })];
+  await put(queue, job("a", TRACKED));
+  const acking = settle(worker, await take(worker), { kind: "ack", keep: { forMs: 60_000, most: 9 } });
+  await stalled.promise;
+  const { state, ref } = await queue.find("a");
+  const deleted = await queue.changeRefs("delete", [ref]);
+  const after = await queue.find("a");
+  goOn.resolve();
+  await acking;
+  expect(state).toBe("held");
+  expect(deleted).toEqual([]);
+  expect(after?.state).toBe("done");
 });
