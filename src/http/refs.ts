@@ -13,6 +13,9 @@ export const REF = v.pipe(v.string(REF_HELP), v.minLength(1, REF_HELP));
 const REFS_HELP = "a list of at most 1,000 refs of listed jobs";
 export const REFS = v.pipe(v.array(REF, REFS_HELP), v.maxLength(MAX_REFS, REFS_HELP));
 
+/** The most bytes of a request with refs. A ref can contain its job's id. */
+export const MAX_REFS_BYTES: number = MAX_REFS * 512;
+
 /** Refuses `refs` beside an option that selects jobs otherwise, and a `requestId` without `refs`. */
 export function assertRefsAlone(
   refs: readonly string[] | undefined,
