@@ -101,6 +101,18 @@ export class UniqueIds {
     return this.#keptOut.get(job);
   }
 
+  /**
+   * Call when `add` has accepted the job of a repeated request. A slow first copy of that request could otherwise
+   * still cancel the job. Returns the job that it has yielded to, if that copy came first.
+   */
+  async confirm(api: JetStreamApi, job: Pick<JobRecord, "id" | "uid">): Promise<Holder | undefined> {
+    const entry = await this.#queue.store.update<JobRecord>(api, jobRecordKey(job), (record) =>
+      record && isWaiting(record) && !record.isAccepted ? { ...record, isAccepted: true } : undefined,
+    );
+    const key = entry?.value.keptOutBy;
+    return key === undefined ? undefined : { key };
+  }
+
   /** Lists a job that has moved in, or a dead letter that returns. Any later job can replace it. */
   async takeAgain(api: JetStreamApi, { id, uid }: Pick<JobRecord, "id" | "uid">): Promise<void> {
     await this.add(api, id, { uid, sequence: 0 });
@@ -166,7 +178,7 @@ export class UniqueIds {
         const others = listed.flatMap(({ uid }) => waiting.get(uid)?.value ?? []);
         const holder = holderAmong(others, job);
         const own = waiting.get(job.uid)?.value;
-        if (holder === undefined || own === undefined || hasBegunBeside(own, holder)) listed.push(job);
+        if (holder === undefined || own === undefined || staysBeside(own, holder)) listed.push(job);
         else holders.set(job, holder);
       }
       return listed;
@@ -187,13 +199,13 @@ export class UniqueIds {
       return cancelIf(job, (record) => isWaiting(record) && (job.sequence < own || !record.holder));
     });
     const yielding = [...holders].map(async ([job, holder]) => {
-      let hasBegun = false;
+      let stays = false;
       const yields = (record: JobRecord): boolean => {
-        hasBegun = hasBegunBeside(record, holder);
-        return isWaiting(record) && !hasBegun;
+        stays = staysBeside(record, holder);
+        return isWaiting(record) && !stays;
       };
       await cancelIf(job, yields, isOtherKey(holder.key, job.key) ? holder.key : undefined);
-      if (hasBegun) await this.#list(api, id, [job]);
+      if (stays) await this.#list(api, id, [job]);
       else this.#keptOut.set(job, holder);
     });
     await allEnded([...replacing, ...yielding]);
@@ -229,9 +241,9 @@ function isWaiting({ state }: JobRecord): boolean {
   return state === "ready" || state === "delayed";
 }
 
-/** True if a job has begun although another key holds its id. It is too late to refuse it then. */
-function hasBegunBeside(record: JobRecord, holder: Holder): boolean {
-  return record.holder !== undefined && isOtherKey(record.key, holder.key);
+/** True if it is too late to refuse a job: it was accepted, or has begun although another key holds its id. */
+function staysBeside(record: JobRecord, holder: Holder): boolean {
+  return record.isAccepted === true || (record.holder !== undefined && isOtherKey(record.key, holder.key));
 }
 
 /** Returns the waiting job that keeps out a new one. */

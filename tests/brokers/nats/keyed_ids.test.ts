@@ -152,6 +152,34 @@ test.each(["untilStarted", "latest"])("with %s, a job that has begun is not refu
   expect(answers.size).toBe(2);
 });
 
+test("a slow first copy of an enqueue does not refuse the job that its repeat has accepted", async () => {
+  const south = [of("south", { unique: "untilStarted" })];
+  let accepted = 0;
+  for (let moment = 0, isInTime = true; isInTime; moment += 1) {
+    const other = await nats.open(nats.name());
+    let [since, repeat] = [-1, undefined];
+    await interrupted(
+      { open: (name, _settings, options) => nats.open(name, options) },
+      other.name,
+      (own) => own.enqueue("south", south),
+      async (_, text) => {
+        if (since < 0 && !text.includes("HPUB eddy.jobs.")) return;
+        since += 1;
+        if (since === 0) await put(other, of("north", { unique: "untilStarted" }));
+        if (since !== moment) return;
+        // North's job frees the id when it begins.
+        await take(other, 1);
+        [repeat] = await other.enqueue("south", south);
+      },
+    );
+    isInTime = since >= moment;
+    if (repeat?.duplicate !== false) continue;
+    accepted += 1;
+    expect(keysOf(await drain(other)), `with a repeat before request ${moment}`).toEqual(["south"]);
+  }
+  expect(accepted).toBeGreaterThan(1);
+});
+
 test("ids and their keys outlast a restart and the sweep of their records, without a warning", async () => {
   const work = queue(nats.name()).handle(({ id }) => {
     if (id === "failed") throw new PermanentError("as planned");
