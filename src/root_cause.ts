@@ -39,10 +39,27 @@ export function errorLine(error: string): string {
   return (error.trimStart().split("\n", 1)[0] as string).slice(0, 200).toWellFormed();
 }
 
-/** Returns the line of the root cause, if there is a cause. */
+/** Returns the line of the root cause, if the error's own first line is not that. */
 export function rootCause(thrown: unknown): string | undefined {
   const root = causesOf(thrown).at(-1);
-  return root && errorLine(withoutSecrets(root.message));
+  const text = messageInJson(root ?? thrown) ?? root?.message;
+  return text && errorLine(withoutSecrets(text));
+}
+
+/**
+ * Returns `email: Invalid input` for an error whose message is indented JSON, as Zod's is. The first line of
+ * that is only a bracket. The JSON may be cut, so it is not parsed.
+ */
+function messageInJson(error: unknown): string | undefined {
+  try {
+    const text = (error as Link).message;
+    const [, message] = /^[^\n]*[[{]\n.*?"message": ("(?:[^"\\]|\\.)*")/s.exec(text) ?? [];
+    const [, path = "[]"] = /"path": (\[[^[\]]*\])/.exec(text) ?? [];
+    return message && [JSON.parse(path).join("."), JSON.parse(message)].filter(Boolean).join(": ");
+  } catch {
+    // Handlers can throw anything.
+    return undefined;
+  }
 }
 
 /** Adds the root cause to an error's text, unless its first line has it. Cuts the text to make room. */

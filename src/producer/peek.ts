@@ -5,7 +5,7 @@
  */
 import type { BrokerQueue, JobState, PeekedJob, PeekOptions } from "../broker.ts";
 import { escapeId, shownId } from "../names.ts";
-import { searchFor } from "../util/search.ts";
+import { searchFor, usersSearchFor } from "../util/search.ts";
 
 /** Returns a job with its id and key as the user gave them. Returns the same object if both are plain. */
 export function withShownIds(job: PeekedJob): PeekedJob {
@@ -22,9 +22,10 @@ export async function peekJobs(
   options: PeekOptions,
 ): Promise<PeekedJob[]> {
   const { search = "", newestFirst = false } = options;
-  const matches = searchFor(search);
+  const isLiteral = searchFor(search);
+  const matches = usersSearchFor(search);
 
-  /** The broker also finds "20" in an escaped space. Such hits are dropped, and more jobs are asked for. */
+  /** The broker also finds "20" in an escaped space or a UUID. This drops such hits, and asks for more. */
   async function find(text: string, most: number, isHit: (job: PeekedJob) => boolean): Promise<PeekedJob[]> {
     for (let asked = most; ; asked *= 8) {
       const jobs = await peek(state, asked, { ...options, search: text });
@@ -33,13 +34,13 @@ export async function peekJobs(
     }
   }
 
-  const literal = await find(search, limit, (job) => withShownIds(job) === job || matches(withShownIds(job)));
+  const literal = await find(search, limit, (job) => matches(withShownIds(job)));
   const escaped = escapeId(search);
   if (escaped === search || literal.length >= limit) return literal;
   const encoded = await find(
     escaped,
     limit - literal.length,
-    (job) => !matches(job) && matches(withShownIds(job)),
+    (job) => !isLiteral(job) && matches(withShownIds(job)),
   );
   const all = [...literal, ...encoded];
   if (literal.length === 0 || encoded.length === 0) return all;

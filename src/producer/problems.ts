@@ -12,10 +12,14 @@ import { type FAILING, hasEnded, type ListedRun, type RunFilter, withoutIndex } 
 import { readSaved } from "../job/saved.ts";
 import { causeIn } from "../root_cause.ts";
 import { listRuns } from "../workflow/list/list.ts";
+import { maxListed } from "./job_pages.ts";
 
-/** A check reads this many runs of each state, and this many plain jobs. */
+/** A check reads this many runs of each state. */
 export const MAX_RUNS = 1_000;
-const MAX_JOBS = 200;
+/** It reads a tenth of the plain jobs that a call on many lists, because the dashboard repeats it. */
+const SHARE_OF_JOBS = 0.1;
+/** If none of a queue's jobs has failed lately, it looks for older retries among this many delayed ones. */
+const FEW_JOBS = 200;
 const PROBE = "list:probe";
 
 export type ProblemKind = (typeof FAILING)[number] | "notUndone";
@@ -90,23 +94,31 @@ export async function troubledRuns(
   return retrying + blocked + notUndone === 0 ? {} : { runs: { retrying, blocked, notUndone } };
 }
 
-export async function problemsOf(target: ControlTarget, sizes: QueueSizes | null): Promise<Problems> {
+/** @param hasRetried is false if no job is known to have failed lately. Delayed ones are then no concern. */
+export async function problemsOf(
+  target: ControlTarget,
+  sizes: QueueSizes | null,
+  hasRetried: boolean,
+): Promise<Problems> {
   const unchecked = new Set<ProblemKind>();
   const ofRuns = async (kind: ProblemKind): Promise<Finding[]> => {
     const { runs, cursor } = await listRuns([target], FILTERS[kind], { limit: MAX_RUNS });
+    if (cursor !== undefined) unchecked.add(kind);
     return runs.map((run) => ({ ...findingOf(kind, run), hasMore: cursor !== undefined }));
   };
   const ofJobs = async (kind: "failed" | "retrying"): Promise<Finding[]> => {
     const state = kind === "failed" ? "dead" : "delayed";
     if (sizes?.[state] === 0) return [];
-    const jobs = await target.queue.peek?.(state, MAX_JOBS, {
+    const isSuspected = kind === "failed" || hasRetried;
+    const limit = isSuspected ? maxListed(target) * SHARE_OF_JOBS : FEW_JOBS;
+    const jobs = await target.queue.peek?.(state, limit, {
       withBodies: false,
       newestFirst: true,
       isSample: true,
     });
     const hasMore = jobs === undefined || jobs.length < (sizes?.[state] ?? 0);
     const found = (jobs ?? []).flatMap((job) => findingOfJob(kind, job, hasMore) ?? []);
-    if (hasMore && found.length === 0) unchecked.add(kind);
+    if (hasMore && (isSuspected || found.length > 0)) unchecked.add(kind);
     return found;
   };
   const kinds = (Object.keys(FILTERS) as ProblemKind[]).filter((kind) => mayHave(kind, sizes));

@@ -6,7 +6,7 @@
 import { Hono } from "hono/tiny";
 import { isFullBroker } from "../../broker.ts";
 import { type Problems, problemsOf, whyNoWrites } from "../../producer/problems.ts";
-import { readQueue } from "../../worker/history/activity.ts";
+import { mayHaveRetried, readQueue } from "../../worker/history/activity.ts";
 import type { QueueRouteOptions } from "../monitoring/queue_reports.ts";
 import { assertNoParameters, READ_METHODS, refuseOtherMethods } from "../request.ts";
 
@@ -25,7 +25,9 @@ export function problemRoute({ registry, platform, worker }: QueueRouteOptions):
     assertNoParameters(c);
     const target = await registry.target(c.req.param("queue"));
     const { broker, queue } = target;
-    const { sizes, jobOverdueMs, recordOverdueMs = 0 } = await readQueue(broker, queue);
+    const reading = await readQueue(broker, queue);
+    const { sizes, jobOverdueMs, recordOverdueMs = 0 } = reading;
+    const own = worker?.stats().find((one) => one.queue === queue.name);
     const now = platform.wallNow();
     const lateMs = Math.max(jobOverdueMs ?? now - (sizes?.oldestAt ?? now), recordOverdueMs);
     const isSuspicious =
@@ -34,7 +36,7 @@ export function problemRoute({ registry, platform, worker }: QueueRouteOptions):
     const storeError = isSuspicious && isFullBroker(broker) ? await whyNoWrites(queue) : undefined;
     return c.json({
       queue: queue.name,
-      ...(await problemsOf(target, sizes)),
+      ...(await problemsOf(target, sizes, mayHaveRetried(reading, own, now))),
       storeError,
     } satisfies QueueProblems);
   });
