@@ -235,6 +235,8 @@ export interface SavedRun {
   readonly left?: Leftover | undefined;
   /** The first few waits of its last suspension, earliest first. */
   readonly awaits?: readonly OpenWait[] | undefined;
+  /** The number of all those waits. It counts only while `awaits` is full. */
+  readonly awaitCount?: number | undefined;
   /** How many children it had started when a wait last listed them for the broker. */
   readonly listed?: number | undefined;
   /** Messages that are not among the job's signals: they came before the job, or outlast its end. */

@@ -14,7 +14,7 @@ import { verdictName } from "../loop/events.ts";
 import type { BudgetView, QueueView, RequestView } from "../loop/views.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
-import { COUNTED, type QueueCounters, type QueueEvents } from "./events.ts";
+import type { QueueCounters, QueueEvents } from "./events.ts";
 import {
   COUNTS,
   type Counts,
@@ -156,7 +156,8 @@ export class HistoryRecorder {
   #nextNote(stopped: DrainEnd | null, now: number): Note {
     const { platform, state, events, writer } = this.#deps;
     const counters = this.#expectedCounters();
-    const { acked: done, received: claimed, started: jobs } = counters;
+    const { received: claimed, started: jobs } = counters;
+    const done = counters.acked - counters.expired;
     const all = { ...counters, ...events.times, done, claimed, jobs, connectionWaits: this.#connectionWaits };
     for (const { job } of state.requests.flatMap(({ verdicts }) => verdicts)) {
       all.runs += job.pendingEnd ? 1 : 0;
@@ -188,11 +189,12 @@ export class HistoryRecorder {
 
   /** Returns the counters as they will be if the requests in flight succeed. */
   #expectedCounters(): QueueCounters {
-    const counters = { ...this.#deps.events.counters };
-    for (const { verdicts, claim } of this.#deps.state.requests) {
+    const { events, state } = this.#deps;
+    const counters = { ...events.counters };
+    for (const { verdicts, claim } of state.requests) {
       if (claim !== undefined) counters.claims += 1;
       for (const { job, verdict } of verdicts)
-        if (!job.traits.emitsNoEvents) counters[COUNTED[verdictName(verdict)]] += 1;
+        if (!job.traits.emitsNoEvents) counters[events.counterOf(job.delivery.id, verdictName(verdict))] += 1;
     }
     return counters;
   }

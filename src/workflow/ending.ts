@@ -219,7 +219,7 @@ function halted(journal: Journal, at: number): Conclusion {
   const thrown = Object.assign(new Error(), error, { stack: failure.stack ?? failure.message });
   return {
     outcome: isCancelled
-      ? { kind: "returned" }
+      ? { kind: "returned", isCancelled }
       : { kind: "threw", error: thrown, isFinal: true, isReported: true },
     isEnd: true,
     verdict(run: RunState): Verdict {

@@ -67,7 +67,7 @@ export class EventLog {
         this.#finished(event);
         return;
       case "settled":
-        this.#totals.settled(event.queue, FIELD[event.verdict]);
+        this.#totals.settled(event.queue, event.isCancelled ? "cancelled" : FIELD[event.verdict]);
         return;
       case "lost":
         this.#totals.lost(event.queue);

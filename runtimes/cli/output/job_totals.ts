@@ -14,7 +14,7 @@ import type { EddyEvent } from "../../../src/worker/events.ts";
  */
 const EVERY_MS = 5_000;
 
-type End = "acked" | "retried" | "dead" | "released";
+type End = "acked" | "retried" | "dead" | "released" | "cancelled";
 
 interface QueueTotals {
   /** Counted since the last line. */

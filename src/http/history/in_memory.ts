@@ -96,7 +96,7 @@ interface QueueRecord extends QueueHistograms {
   /** The minutes that are over, oldest first. */
   readonly past: QueueMinute[];
   /** The counts when the current minute began. */
-  before: { readonly stats: QueueStats; readonly wait: Totals; readonly run: Totals };
+  before: { readonly stats: QueueStats; readonly done: number; readonly wait: Totals; readonly run: Totals };
   /** The last sizes of the current minute. */
   sizes: QueueSizes | undefined;
 }
@@ -105,6 +105,15 @@ interface WorkerHistoryOptions {
   readonly worker: RunningWorker;
   readonly broker: Broker;
   readonly platform: Platform;
+}
+
+const histories = new WeakMap<RunningWorker, WorkerHistory>();
+
+/** Returns a worker's history, which begins with the first call. So call it when the worker starts. */
+export function historyOf(options: WorkerHistoryOptions): WorkerHistory {
+  const history = histories.get(options.worker) ?? new WorkerHistory(options);
+  histories.set(options.worker, history);
+  return history;
 }
 
 /**
@@ -120,6 +129,7 @@ export class WorkerHistory {
   #requestsBefore: number;
   /** The number of the current minute, counted from 1970. */
   #minute: number;
+  #isTiming = false;
 
   constructor({ worker, broker, platform }: WorkerHistoryOptions) {
     this.#worker = worker;
@@ -128,7 +138,6 @@ export class WorkerHistory {
     this.#queues = new Map(worker.stats().map((stats) => [stats.queue, newRecord(stats)]));
     this.#requestsBefore = broker.requests;
     this.#minute = this.#minuteNow();
-    worker.on(this.#count);
     let cancel = () => {};
     const onMinute = () => {
       this.#endMinutes();
@@ -137,6 +146,12 @@ export class WorkerHistory {
     onMinute();
     const stop = () => cancel();
     worker.done.then(stop, stop);
+  }
+
+  /** Measures the times of jobs from now on. That takes work for each job, so it waits for an app. */
+  startTiming(): void {
+    if (!this.#isTiming) this.#worker.on(this.#count);
+    this.#isTiming = true;
   }
 
   get histograms(): readonly QueueHistograms[] {
@@ -202,7 +217,12 @@ export class WorkerHistory {
     for (const stats of this.#worker.stats()) {
       const record = this.#queues.get(stats.queue) as QueueRecord;
       addTo(record.past, minuteOf(record, stats), MAX_MINUTES);
-      record.before = { stats, wait: totalsOf(record.wait), run: totalsOf(record.run) };
+      record.before = {
+        stats,
+        done: doneOf(stats, record.before.done),
+        wait: totalsOf(record.wait),
+        run: totalsOf(record.run),
+      };
       record.sizes = undefined;
     }
   }
@@ -223,9 +243,14 @@ function newRecord(stats: QueueStats): QueueRecord {
     run,
     claim: new Histogram(CLAIM_SIZES),
     past: [],
-    before: { stats, wait: totalsOf(wait), run: totalsOf(run) },
+    before: { stats, done: doneOf(stats, 0), wait: totalsOf(wait), run: totalsOf(run) },
     sizes: undefined,
   };
+}
+
+/** A job expires a moment before its ack. Without `before`, the count would fall in between. */
+function doneOf({ acked, expired }: QueueStats, before: number): number {
+  return Math.max(before, acked - expired);
 }
 
 function totalsOf({ sum, count }: Histogram): Totals {
@@ -235,7 +260,7 @@ function totalsOf({ sum, count }: Histogram): Totals {
 /** Returns what happened since the current minute began. */
 function minuteOf({ before, wait, run, sizes }: QueueRecord, stats: QueueStats): QueueMinute {
   return {
-    done: stats.acked - before.stats.acked,
+    done: doneOf(stats, before.done) - before.done,
     retried: stats.retried - before.stats.retried,
     dead: stats.dead - before.stats.dead,
     lost: stats.lost - before.stats.lost,

@@ -16,7 +16,16 @@ import { clock, duration, firstLine, isoTime, visible } from "../../../src/http/
 import { type Description, pathWith, typeText } from "../../../src/http/dashboard/page/openapi.ts";
 
 function queueWith(stats: object, sizes: object = {}): Queue {
-  const counters = { acked: 0, retried: 0, dead: 0, failedSteps: 0, claims: 0, renewals: 0, ...stats };
+  const counters = {
+    acked: 0,
+    expired: 0,
+    retried: 0,
+    dead: 0,
+    failedSteps: 0,
+    claims: 0,
+    renewals: 0,
+    ...stats,
+  };
   return {
     queue: "emails",
     sizes: { ready: 0, delayed: 0, held: 0, dead: 0, paused: false, ...sizes },
@@ -35,43 +44,50 @@ describe("rates", () => {
 
   test("come from the difference of the counters", () => {
     const samples = after([0, { acked: 100, claims: 10 }], [10_000, { acked: 150, retried: 1, claims: 15 }]);
-    expect(ratesOf(samples, "emails")).toEqual({ done: 300, failed: 6 });
+    expect(ratesOf(samples, "emails")).toEqual({ done: 50, failed: 1 });
+  });
+
+  test("never show more jobs than there were", () => {
+    expect(ratesOf(after([0, {}], [15_400, { acked: 1 }]), "emails")?.done).toBe(1);
+  });
+
+  test("leave out expired jobs", () => {
+    expect(ratesOf(after([0, {}], [60_000, { acked: 5, expired: 2 }]), "emails")?.done).toBe(3);
   });
 
   test("count the failed attempts of steps", () => {
     const samples = after([0, { failedSteps: 1 }], [10_000, { failedSteps: 3 }]);
-    expect(ratesOf(samples, "emails")).toEqual({ done: 0, failed: 12 });
+    expect(ratesOf(samples, "emails")).toEqual({ done: 0, failed: 2 });
   });
 
   test("count a run's last failed step only once", () => {
     const samples = after([0, {}], [30_000, { failedSteps: 12, dead: 4 }]);
-    expect(ratesOf(samples, "emails")?.failed).toBe(24);
+    expect(ratesOf(samples, "emails")?.failed).toBe(12);
   });
 
-  test("cover the last 30 seconds", () => {
-    const samples = after([0, { acked: 0 }], [20_000, { acked: 1_000 }], [50_000, { acked: 1_010 }]);
-    expect(ratesOf(samples, "emails")?.done).toBe(20);
+  test("cover the last minute", () => {
+    const samples = after([0, { acked: 0 }], [20_000, { acked: 1_000 }], [80_000, { acked: 1_010 }]);
+    expect(ratesOf(samples, "emails")?.done).toBe(10);
   });
 
   test("begin anew when the clock was set back", () => {
     const samples = after([3_600_000, { acked: 0 }], [2_000, { acked: 10 }], [12_000, { acked: 60 }]);
-    expect(ratesOf(samples, "emails")?.done).toBe(300);
+    expect(ratesOf(samples, "emails")?.done).toBe(50);
   });
 
   test("begin anew when the worker was restarted", () => {
     const restarted = after([0, { acked: 900, claims: 90 }], [2_000, { acked: 5, claims: 2 }]);
     expect(ratesOf(restarted, "emails")).toBeUndefined();
     const samples = addSample(restarted, [queueWith({ acked: 10, claims: 3 })], 8_000);
-    expect(ratesOf(samples, "emails")?.done).toBe(50);
+    expect(ratesOf(samples, "emails")?.done).toBe(5);
   });
 
-  test("of less than some seconds are not known, so the last whole minute is shown", () => {
+  test("of a page that has just opened are those of the history", () => {
     const samples = after([0, { acked: 0 }], [2_000, { acked: 1 }]);
-    expect(ratesOf(samples, "emails")).toBeUndefined();
     const history = historyWith({ done: [5, 70, 2], retried: [0, 1, 0], dead: [0, 2, 0] });
     expect(boardOf([queueWith({})], samples, history, 0).queues[0]?.rates).toEqual({ done: 70, failed: 3 });
     const young = historyWith({ done: [2], retried: [0], dead: [0] });
-    expect(boardOf([queueWith({})], samples, young, 0).queues[0]?.rates).toBeUndefined();
+    expect(boardOf([queueWith({})], samples, young, 0).queues[0]?.rates).toEqual({ done: 2, failed: 0 });
   });
 });
 

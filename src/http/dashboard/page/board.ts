@@ -15,10 +15,8 @@ export interface Sample {
   readonly stats: ReadonlyMap<string, QueueStats>;
 }
 
-/** Rates are counted over so long. */
-const WINDOW_MS = 30_000;
-/** Over less, a single job would look like many per minute. */
-const LEAST_WINDOW_MS = 5_000;
+/** A rate is the count of this time. Scaling up a shorter one would turn one job into 3.9 per minute. */
+const WINDOW_MS = 60_000;
 
 /** Adds the counters of a reply to the samples, and forgets those that are too old. */
 export function addSample(samples: readonly Sample[], queues: readonly Queue[], at: number): Sample[] {
@@ -48,7 +46,7 @@ interface Rates {
   readonly failed: number;
 }
 
-/** Returns a queue's rates. Undefined until the samples of one worker cover some seconds. */
+/** Returns a queue's rates. They are too low until the samples of one worker cover a minute. */
 export function ratesOf(samples: readonly Sample[], queue: string): Rates | undefined {
   const last = samples.at(-1);
   const to = last?.stats.get(queue);
@@ -56,25 +54,27 @@ export function ratesOf(samples: readonly Sample[], queue: string): Rates | unde
   // After a restart the counters begin at 0.
   const first = samples.find(({ stats }) => (stats.get(queue)?.claims ?? Infinity) <= to.claims);
   const from = first?.stats.get(queue);
-  if (first === undefined || from === undefined || last.at - first.at < LEAST_WINDOW_MS) return undefined;
-  const perMinute = (name: "acked" | Failure) =>
-    Math.max(0, to[name] - from[name]) / ((last.at - first.at) / 60_000);
-  return { done: perMinute("acked"), failed: failuresOf(perMinute) };
+  if (first === last || from === undefined) return undefined;
+  const added = (name: "acked" | "expired" | Failure) => Math.max(0, to[name] - from[name]);
+  return { done: Math.max(0, added("acked") - added("expired")), failed: failuresOf(added) };
 }
 
-/** Returns the rates of the last whole minute. They are known when the page opens. */
-function lastMinuteOf(own: QueueHistory | undefined): Rates | undefined {
-  const done = own?.done.at(-2);
-  return done === undefined ? undefined : { done, failed: failuresOf((name) => own?.[name]?.at(-2) ?? 0) };
+/** Returns the counts of a minute of the history: -1 for the current one, and -2 for the last whole one. */
+function minuteOf(own: QueueHistory | undefined, index: number): Rates | undefined {
+  const done = own?.done.at(index);
+  return done === undefined ? undefined : { done, failed: failuresOf((name) => own?.[name]?.at(index) ?? 0) };
 }
 
-/** Returns the rates of all workers. The worker beside the app shows a rise sooner than the store does. */
-function withAllWorkers(own: Rates | undefined, { activity }: Queue): Rates | undefined {
-  if (activity === undefined) return own;
-  return {
-    done: Math.max(own?.done ?? 0, activity.donePerMinute),
-    failed: Math.max(own?.failed ?? 0, activity.failedPerMinute, activity.failedStepsPerMinute ?? 0),
-  };
+function ofAllWorkers({ activity }: Queue): Rates | undefined {
+  const { donePerMinute: done = 0, failedPerMinute = 0, failedStepsPerMinute = 0 } = activity ?? {};
+  return activity && { done, failed: Math.max(failedPerMinute, failedStepsPerMinute) };
+}
+
+/** Each source misses some workers or some seconds, so the highest count is the closest. */
+function highest(...sources: readonly (Rates | undefined)[]): Rates | undefined {
+  const known = sources.filter((rates) => rates !== undefined);
+  const most = (name: keyof Rates) => Math.max(...known.map((rates) => rates[name]));
+  return known.length === 0 ? undefined : { done: most("done"), failed: most("failed") };
 }
 
 /** After so long without a job, in milliseconds, the counts of the last whole minute are no rate any more. */
@@ -132,7 +132,7 @@ export function boardOf(
       const own = history?.queues.find(({ queue }) => queue === one.queue);
       const oldestAt = one.sizes?.oldestAt;
       const sampled = ratesOf(samples, one.queue);
-      const rates = withAllWorkers(sampled ?? lastMinuteOf(own), one);
+      const rates = highest(sampled, minuteOf(own, -2), minuteOf(own, -1), ofAllWorkers(one));
       const isSilent = (one.idleMs ?? 0) >= SILENT_MS;
       return {
         ...one,
