@@ -222,7 +222,7 @@ export class Methods {
 
   /**
    * Gives a value to `run.waitFor(name)`. The run keeps it if it does not wait yet. Only the first
-   * signal of each name counts, so the call is safe to repeat.
+   * signal of each name counts, so the call is safe to repeat. Returns `"late"` if the wait is already over.
    *
    * @param value any JSON of up to 64,000 characters. Default `true`.
    * @throws {UnknownJobError} when the job is not in the queue.

@@ -9,8 +9,9 @@ import { queueWith } from "../job/broker_kinds.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { isInGroup } from "../job/error_groups.ts";
 import type { JobFilter } from "../job/list/types.ts";
+import { withPausedKeys } from "../job/paused_keys/paused_jobs.ts";
 import { causeIn, firstLines } from "../root_cause.ts";
-import { searchFor } from "../util/search.ts";
+import { usersSearchFor } from "../util/search.ts";
 import { peekedBodies, type ShownBodies } from "./body_start.ts";
 import { firstJobs, identityOf, MAX_DEPTH } from "./job_pages.ts";
 import { peekJobs, withShownIds } from "./peek.ts";
@@ -41,7 +42,7 @@ export async function listFound(
   ...[target, state, query]: Parameters<typeof findJobs>
 ): Promise<{ readonly jobs: readonly object[]; readonly isPartial?: true | undefined }> {
   const { jobs, isPartial } = await findJobs(target, state, query);
-  const listed = jobs.map((job) =>
+  const listed = (await withPausedKeys(target, jobs)).map((job) =>
     listedJob(withShownIds({ ...job, headers: withoutMark(job.headers) }), query.withBodies),
   );
   return { jobs: listed, isPartial };
@@ -85,7 +86,7 @@ export async function findJobs(target: ControlTarget, state: JobState, query: Jo
 
 function matcherOf({ search = "", error: group, isReader }: JobSearch): (job: PeekedJob) => boolean {
   if (search === "" && group === undefined) return () => true;
-  const hasText = searchFor(search);
+  const hasText = usersSearchFor(search);
   return (job) => {
     const whole = errorOf(job);
     const error = isReader && whole ? firstLines(whole) : whole;

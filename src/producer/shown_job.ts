@@ -9,7 +9,9 @@ import { toText } from "../define/body.ts";
 import { shownValue } from "../define/shown_value.ts";
 import type { FullTarget } from "../job/control_target.ts";
 import { shownHeaders } from "../job/groups/headers.ts";
+import { withPausedKeys } from "../job/paused_keys/paused_jobs.ts";
 import { readSaved, sendersHeaders, triedOf } from "../job/saved.ts";
+import { MAX_SAVED_WAITS } from "../job/saved_waits.ts";
 import { statusOf } from "../job/status.ts";
 import { type JobWait, waitingFor } from "../job/waits/details.ts";
 import { toBase64 } from "../util/base64.ts";
@@ -70,6 +72,8 @@ export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" |
   /** The first of the job's `waitCount` waits. */
   readonly waitingFor?: readonly JobWait[];
   readonly waitCount?: number;
+  /** Set if it is delayed until its key's pause ends. */
+  readonly waitReason?: "keyPaused";
   /** The milliseconds from a dead letter's first attempt to the end of its last, if it used up several. */
   readonly triedMs?: number | undefined;
   /** Set if the caller asked for the start of each body. */
@@ -85,10 +89,11 @@ export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" |
 export function listedJob(peeked: PeekedJob, withBody: ShownBodies): Record<string, unknown> {
   const { result: _result, saved: _saved, signals: _signals, ...job } = peeked;
   const waits = waitingFor(peeked);
-  const listed: ListedJob = waits
-    ? { ...job, waitingFor: waits.slice(0, LISTED_WAITS), waitCount: waits.length }
-    : job;
   const saved = readSaved(peeked.saved);
+  const allWaits = saved.awaits?.length === MAX_SAVED_WAITS ? saved.awaitCount : undefined;
+  const listed: ListedJob = waits
+    ? { ...job, waitingFor: waits.slice(0, LISTED_WAITS), waitCount: allWaits ?? waits.length }
+    : job;
   const run = runOf(job, saved);
   const error = errorOf(peeked);
   const known = { ...triedOf(peeked), ...(run && { run }), ...(error && { error }) };
@@ -115,7 +120,7 @@ export async function listedPage(
   ...[target, state, query]: Parameters<typeof pageOfJobs>
 ): Promise<{ readonly jobs: readonly object[]; readonly cursor?: string }> {
   const page = await pageOfJobs(target, state, query);
-  const jobs = page.jobs.map((job) =>
+  const jobs = (await withPausedKeys(target, page.jobs)).map((job) =>
     listedJob(withShownIds({ ...job, headers: shownHeaders(sendersHeaders(job)) }), query.withBodies),
   );
   return { ...page, jobs };

@@ -73,7 +73,7 @@ export type PlanCommand =
   | { readonly type: "finish" };
 
 /** A signal counts as late if it was sent this long after a timer, in milliseconds. Clocks differ. */
-const CLOCK_SLACK_MS = 1_000;
+export const CLOCK_SLACK_MS = 1_000;
 
 /** Received messages may fill this many characters of the inbox before the run suspends to remove them. */
 const MAX_RECEIVED_LENGTH = 20_000;

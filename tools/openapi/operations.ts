@@ -283,7 +283,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Sends the body to the job's `waitFor` of that name. Only the first signal of each name counts",
     description:
-      "The body is the value: any JSON of up to 64,000 characters. Without a body it is `true`. A job's signals may have 250,000 characters in all. A job that does not wait yet keeps the signal, but a signal for an unknown job is not kept.",
+      "The body is the value: any JSON of up to 64,000 characters. Without a body it is `true`. A job's signals may have 250,000 characters in all. A job that does not wait yet keeps the signal, but a signal for an unknown job is not kept. The outcome is `late` if the wait is already over. The run then keeps the signal for a later wait.",
     responses: { 200: response.SIGNALLED },
     errors: [...OPTIONS_ERRORS, "not-supported"],
   },

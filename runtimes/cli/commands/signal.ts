@@ -20,6 +20,7 @@ For a run's receive(NAME), use the command send.`,
     const outcome = await queue.signal(id, name, parseValue(value));
     const texts = {
       delivered: `Sent ${name} to ${id}`,
+      late: `Sent ${name} to ${id} too late: its wait is over. Only a later wait for ${name} would receive it`,
       repeated: `${id} has the signal ${name} already, so nothing was changed`,
       ended: `${id} has ended, so nothing was changed`,
     };

@@ -18,7 +18,7 @@ export const FILTER_FLAGS = {
   step: {
     kind: "text",
     value: "NAME",
-    help: "only runs that have failed in, are blocked at or retry this call",
+    help: "only runs that have failed in, are blocked at or retry this call, or with --state wait at it",
   },
   error: {
     kind: "text",

@@ -18,7 +18,7 @@ import { assertTakesMessages } from "../../producer/refusals.ts";
 import { duration } from "../../util/duration.ts";
 import { idFromSegment } from "../../util/id_paths.ts";
 import { flag } from "../../util/validate.ts";
-import { signalJob } from "../../workflow/control.ts";
+import { signalJob } from "../../workflow/send_signal.ts";
 import { callersTarget, forCaller } from "../customers.ts";
 import {
   assertNoParameters,

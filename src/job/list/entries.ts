@@ -17,7 +17,7 @@ import { shownId, storedId } from "../../names.ts";
 import { hashOf } from "../../util/hash.ts";
 import type { Listing } from "../saved_run.ts";
 import type { Status } from "../status.ts";
-import type { RunFilter } from "./types.ts";
+import { isWaiting, type RunFilter } from "./types.ts";
 
 /** Ids, keys and tags are as users gave them. */
 export interface RunEntry extends Listing {
@@ -107,8 +107,9 @@ function reversed(place: string): string {
 /** Returns the names of an entry's records, and of the pointers that it would have in these states. */
 export function recordNamesOf(entry: RunEntry, states: readonly Status[] = []): string[] {
   const others = states.map((state) => facetsOf({ state }) + entry.place);
-  // A stored entry may have a pointer in a facet for its step.
-  if (entry.step !== undefined) others.push(`list:step-${hashOf(entry.step)}:${entry.place}`);
+  // A stored entry may have a pointer in a facet for its failing step.
+  if (entry.step !== undefined && !isWaiting(entry.state))
+    others.push(`list:step-${hashOf(entry.step)}:${entry.place}`);
   return [...new Set([...recordsOf(entry).map(({ name }) => name), ...others])];
 }
 

@@ -14,11 +14,14 @@ export interface RunFilter {
   readonly state?: Status | undefined;
   readonly tag?: string | undefined;
   readonly key?: string | undefined;
-  /** The call that the run has failed in, is blocked at, or retries. `send` also matches `send #2`. */
+  /**
+   * The call that the run has failed in, is blocked at, or retries. `send` also matches `send #2`. With the
+   * state `waiting` or `sleeping`, the call at which it waits.
+   */
   readonly step?: string | undefined;
   /** Only runs that have ended with work that was not undone. */
   readonly notUndone?: true | undefined;
-  /** A run's `error`, or that of a group, in which `…` stands for any word with a digit. */
+  /** A run's `error`, or that of a group, in which `…` stands for a number or an id. */
   readonly error?: string | undefined;
   /** Only runs that were enqueued or restarted at this time or later. */
   readonly since?: number | undefined;
@@ -32,7 +35,7 @@ export interface JobFilter {
   readonly search?: string | undefined;
   /** Its whole key. */
   readonly key?: string | undefined;
-  /** The root cause of its error, or that of a group, in which `…` stands for any word with a digit. */
+  /** The root cause of its error, or that of a group, in which `…` stands for a number or an id. */
   readonly error?: string | undefined;
 }
 
@@ -51,7 +54,7 @@ export interface ListedRun {
   readonly changedAt: number;
   readonly tags: readonly string[];
   readonly key?: string | undefined;
-  /** The call that it has failed in, is blocked at, or retries. */
+  /** The call that it has failed in, is blocked at, retries or waits at. */
   readonly step?: string | undefined;
   /** The beginning of the root cause of that call's error, or of the reason why the run is blocked. */
   readonly error?: string | undefined;
@@ -168,8 +171,13 @@ export function hasEnded(state: Status): boolean {
   return state === "done" || state === "failed" || state === "cancelled";
 }
 
-/** The states of the runs that have a `step` or an `error`. */
+/** The states of the runs that have a failing `step` or an `error`. */
 export const FAILING = ["blocked", "retrying", "failed"] as const;
+
+/** True if the `step` of a run in this state is the call at which it waits. */
+export function isWaiting(state: Status | undefined): boolean {
+  return state === "waiting" || state === "sleeping";
+}
 
 /** Returns a call's name without its index in a loop. */
 export function withoutIndex(step: string): string {

@@ -1,3 +1,4 @@
+import { isWaiting } from "../../job/list/types.ts";
 import type { Listing } from "../../job/saved_run.ts";
 import type { Status } from "../../job/status.ts";
 import { rootCause } from "../../root_cause.ts";
@@ -31,6 +32,11 @@ export function runSummaryOf(state: Status, journal: Journal, blockedAt?: Call, 
       notUndone: journal.notUndone(false)[0],
       ...(reason && journal.isFinished && { cannotResume: true }),
     };
+  }
+  if (isWaiting(state)) {
+    // A sleep beside another wait is usually its timeout. Without an index, a loop leaves its entry as it is.
+    const waits = [...open].filter(({ kind }) => kind === "signal" || kind === "message" || kind === "child");
+    return { state, step: (waits[0] ?? [...open].find(({ kind }) => kind === "sleep"))?.name };
   }
   if (state !== "retrying") return { state };
   const call = [...open].find(({ lastError }) => lastError);
