@@ -10,7 +10,7 @@ export interface ScheduleDetails
   readonly paused: boolean;
   /** When its next job is due. Unknown while it is paused, and for a moment after that. */
   readonly nextAt?: number | undefined;
-  /** When its last job was due. */
+  /** When its last job was due, or was triggered. */
   readonly lastAt?: number | undefined;
   /** True if a worker declares it. Otherwise it was created at run time. */
   readonly declared: boolean;
@@ -23,7 +23,7 @@ export interface ScheduleDetails
 
 /** @param inCode the names of the schedules that the worker's code declares, if it is known. */
 export function scheduleDetailsOf(
-  schedule: StoredSchedule,
+  schedule: StoredSchedule & { readonly triggeredAt?: number | undefined },
   declared: boolean,
   inCode: ReadonlySet<string> | undefined,
 ): ScheduleDetails {
@@ -40,7 +40,7 @@ export function scheduleDetailsOf(
     ...("skipsOverlap" in schedule && schedule.skipsOverlap === true && { overlap: "skip" as const }),
     paused: isPaused,
     nextAt: isPaused || isResumed ? undefined : at,
-    lastAt: last,
+    lastAt: (schedule.triggeredAt ?? 0) > (last ?? 0) ? schedule.triggeredAt : last,
     declared,
     ...(declared && inCode?.has(name) === false && { removed: true }),
   };

@@ -29,6 +29,8 @@ export interface ScheduleEntry
   readonly hasNamesake?: true | undefined;
   /** When its times were last changed, or when it was removed. */
   readonly changedAt?: number | undefined;
+  /** When someone last ran it outside its times. */
+  readonly triggeredAt?: number | undefined;
   /** Its times before a change, while some of them still need their jobs. */
   readonly earlier?: (Pattern & { readonly until: number }) | undefined;
   /** True if it only keeps its position and its pause, in case it comes back. */

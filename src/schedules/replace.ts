@@ -27,7 +27,15 @@ export function replace(
   const since = template.start !== undefined && template.start > now - LATE_MS ? template.start - 1 : now;
   if (old === undefined) return { ...template, at: timesOf(template).next(since) };
   const { last, isPaused, wasJob, moved, changedAt, earlier, every, cron, timeZone, start, end } = old;
-  const kept = { ...template, last, isPaused, wasJob, moved, hasNamesake: old.hasNamesake };
+  const kept = {
+    ...template,
+    last,
+    isPaused,
+    wasJob,
+    moved,
+    hasNamesake: old.hasNamesake,
+    triggeredAt: old.triggeredAt,
+  };
   const at = old.isResumed ? timesOf(old).next(old.at) : old.at;
   const resumes = isReturning && changedAt !== undefined && now - changedAt <= INTERRUPTION_MS;
   if (hasSameTimes(old, template) && (resumes || !old.isRemoved)) return { ...kept, at, changedAt, earlier };

@@ -68,6 +68,21 @@ export function clock(at: number, now = Date.now()): string {
   return (isToday ? TIME : DATE_AND_TIME).format(Math.min(at, LAST_TIME));
 }
 
+/** Returns a time as `6 Jan, 09:00 Asia/Tokyo`. The default zone is the browser's. */
+export function zonedTime(at: number, timeZone?: string, now = Date.now()): string {
+  const date = new Date(Math.min(at, LAST_TIME));
+  const format = new Intl.DateTimeFormat("en-GB", {
+    timeZone,
+    year: date.getFullYear() === new Date(now).getFullYear() ? undefined : "numeric",
+    month: "short",
+    day: "numeric",
+    hour: "2-digit",
+    minute: "2-digit",
+    second: date.getSeconds() === 0 ? undefined : "2-digit",
+  });
+  return `${format.format(date)} ${timeZone ?? format.resolvedOptions().timeZone}`;
+}
+
 /** Returns a time of any day as `16:47:12`. */
 export function timeOfDay(at: number): string {
   return TIME.format(Math.min(at, LAST_TIME));

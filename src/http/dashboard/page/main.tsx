@@ -7,7 +7,7 @@
 import { type JSX, render } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { type Access, AccessContext, useIsReader } from "./access.ts";
-import { get, hasToken, partitionsOf, setLive, setToken, usePolled } from "./api.ts";
+import { get, hasToken, partitionsOf, refresh, setLive, setToken, usePolled } from "./api.ts";
 import { useIsAsleep } from "./attention.ts";
 import { addSample, type Board, boardOf, type Sample } from "./board.ts";
 import { jobFilterOf } from "./job_filter.ts";
@@ -161,7 +161,7 @@ interface PageProps {
 }
 
 function Page({ board, route: { path, query }, range, isStale }: PageProps) {
-  const search = query.get("search") ?? "";
+  const search = query.get("search")?.trim() ?? "";
   const [section, name = "", tab = "", id] = path;
   const served = board.queues.filter((one) => one.served !== false);
   const names = served.map(({ queue }) => queue);
@@ -207,6 +207,7 @@ function Finder({ board }: { readonly board: Board | undefined }) {
     const text = input.current?.value.trim() ?? "";
     if (text === "") return;
     if (board?.queues.some(({ queue }) => queue === text)) go(["queues", text]);
+    else if (location.hash === linkTo(["find"], text)) refresh();
     else go(["find"], text);
     if (input.current !== null) input.current.value = "";
   };
@@ -242,6 +243,8 @@ function Switches({ everyMs }: { readonly everyMs: number }) {
     document.addEventListener("eddy-theme", read);
     return () => document.removeEventListener("eddy-theme", read);
   }, []);
+  // The next sign-in begins with a switch that is on.
+  useEffect(() => () => setLive(true), []);
   const toggleLive = () => {
     setLive(!isLive);
     setIsLive(!isLive);

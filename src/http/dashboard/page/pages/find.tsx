@@ -4,10 +4,10 @@
  * @module
  */
 import type { JSX } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
 import type { ListedJob } from "../../../../producer/shown_job.ts";
-import { searchFor } from "../../../../util/search.ts";
+import { usersSearchFor } from "../../../../util/search.ts";
 import { useCanChange } from "../access.ts";
 import { call, type JobListing, type Queue, queuePath, usePolled } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
@@ -32,7 +32,7 @@ interface Found extends JobListing {
 
 /** Returns the jobs of a queue that fit, by state. */
 async function findIn(
-  { queue, sizes }: Queue,
+  { queue }: Queue,
   search: string,
   bodyStart: boolean,
   signal: AbortSignal,
@@ -43,17 +43,21 @@ async function findIn(
   ).catch(() => undefined);
   const inState = async (state: JobState): Promise<Found> => {
     const path = jobsPath(queue, state, { search }, MOST + 1, bodyStart);
-    const isEmpty = state !== "done" && sizes?.[state] === 0;
     const {
       jobs = [],
       isPartial,
       error,
-    }: Partial<Found> = isEmpty ? {} : await get<Found>(path).catch(({ message }) => ({ error: message }));
+    }: Partial<Found> = await get<Found>(path).catch(({ message }) => ({ error: message }));
     const job = await byId;
     const isMissing = job?.state === state && jobs.every(({ id }) => id !== job.id);
-    return { queue, state, isPartial, error, jobs: isMissing ? [job, ...jobs] : jobs };
+    const all = isMissing ? [job, ...jobs] : jobs;
+    return { queue, state, isPartial, error, jobs: withFirst(all, ({ id }) => id === search) };
   };
   return await Promise.all((Object.keys(STATE_NAMES) as JobState[]).map(inState));
+}
+
+function withFirst<T>(all: readonly T[], isFirst: (one: T) => boolean): T[] {
+  return all.toSorted((a, b) => Number(isFirst(b)) - Number(isFirst(a)));
 }
 
 /** Counts the members of some groups: `7 jobs`, `more than 50 runs`. */
@@ -74,23 +78,19 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
   // Failed and retrying runs are found as jobs. Only the list of runs says why one is blocked.
   const blocked = usePolled(runsPath({ state: "blocked" }, RUNS_PER_PAGE), Infinity, readRuns);
   const lists = [tag, key, blocked];
-  const failing = (blocked.data?.runs ?? []).filter(({ error }) => searchFor(text)({ error }));
+  const failing = (blocked.data?.runs ?? []).filter(({ error }) => usersSearchFor(text)({ error }));
   const runs = { tag: tag.data?.runs ?? [], key: key.data?.runs ?? [] };
-  const [all, setAll] = useState<readonly Found[]>();
   const bodyStart = useCanChange();
   // A new size of a queue starts no new search.
-  useEffect(() => {
-    const ending = new AbortController();
-    const search = async () => {
-      const found = await Promise.all(queues.map((queue) => findIn(queue, text, bodyStart, ending.signal)));
-      if (!ending.signal.aborted) setAll(found.flat());
-    };
-    void search();
-    return () => ending.abort();
-  }, [bodyStart]);
+  const search = useMemo(
+    () => async (_: string, signal: AbortSignal) =>
+      (await Promise.all(queues.map((queue) => findIn(queue, text, bodyStart, signal)))).flat(),
+    [bodyStart],
+  );
+  const all = usePolled("search", Infinity, search).data;
   const isRun = (queue: string, job: ListedJob) =>
     job.key === text && runs.key.some((run) => run.queue === queue);
-  const found = (all ?? [])
+  const found = withFirst(all ?? [], ({ jobs }) => jobs[0]?.id === text)
     .map((one) => ({ ...one, jobs: one.jobs.filter((job) => !isRun(one.queue, job)) }))
     .filter(({ jobs }) => jobs.length > 0);
   const counts = [
@@ -119,7 +119,7 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
       <p class="intro">
         Searched {counted(queues.length, "queue")} for runs whose whole tag or key is “{visible(text)}”, and
         for runs and jobs with this text in their id, key, error or root cause. Bodies, headers, values and
-        parts of tags are not searched.
+        parts of tags are not searched. A part of a generated id needs at least 8 characters.
       </p>
       {missed.length > 0 && (
         <p class="intro">Not searched: {visible([...new Set(missed)].slice(0, SHOWN).join(". "))}</p>
@@ -128,6 +128,11 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
         <section class="found">
           <h2>Blocked runs with this error</h2>
           <RunList runs={failing.slice(0, MOST)} />
+          {failing.length > MOST && (
+            <a class="rest" href={linkToRuns({ state: "blocked" })}>
+              These are the newest {MOST} of {count(failing.length)}. Show all blocked runs
+            </a>
+          )}
         </section>
       )}
       {(["tag", "key"] as const).map(

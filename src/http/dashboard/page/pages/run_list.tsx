@@ -7,8 +7,8 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { describeNotUndone } from "../../../../define/failed_job.ts";
 import type { ListedRun, RunFilter, RunPage } from "../../../../job/list/types.ts";
-import { type FAILING, groupFailures, hasEnded } from "../../../../job/list/types.ts";
-import { useCanChange } from "../access.ts";
+import { type FAILING, groupFailures, hasEnded, isWaiting } from "../../../../job/list/types.ts";
+import { useCanChange, useIsFullBroker } from "../access.ts";
 import { usePolled } from "../api.ts";
 import { clock, count, duration, firstLine, fromNow, isoTime, visible, withoutName } from "../format.ts";
 import { BulkActions } from "../parts/bulk.tsx";
@@ -37,7 +37,8 @@ export function RunsPage({ query, queues }: RunsPageProps): JSX.Element {
     (page) => page && !page.cursor,
   );
   const canChange = useCanChange();
-  if (error?.status === 501)
+  const isFullBroker = useIsFullBroker();
+  if (!isFullBroker)
     return (
       <>
         <h1 tabIndex={-1}>Runs</h1>
@@ -54,6 +55,11 @@ export function RunsPage({ query, queues }: RunsPageProps): JSX.Element {
       <RunFilterFields filter={filter} queues={queues} />
       {error === undefined ? (
         <Failures filter={filter} pages={stuck} />
+      ) : error.status === 501 && filter.queue !== undefined ? (
+        <p class="empty">
+          {filter.queue} has a plain handler, so it has no runs.{" "}
+          <a href={linkTo(["queues", filter.queue])}>See its jobs</a>
+        </p>
       ) : (
         <p class="empty error" role="alert">
           {error.message}
@@ -66,6 +72,13 @@ export function RunsPage({ query, queues }: RunsPageProps): JSX.Element {
             : isFiltered
               ? "No run matches the filter. Its texts must be equal to a whole tag, key, step or error."
               : "No workflow has a run yet."}
+        </p>
+      )}
+      {filter.step !== undefined && filter.state === undefined && (
+        <p class="intro">
+          Healthy runs are left out. Show those that{" "}
+          <a href={linkToRuns({ ...filter, state: "waiting" })}>wait</a> or{" "}
+          <a href={linkToRuns({ ...filter, state: "sleeping" })}>sleep</a> at this call.
         </p>
       )}
       <RunList runs={data?.runs ?? []} filter={filter} />
@@ -130,6 +143,9 @@ function Failures({ filter, pages }: FailuresProps) {
   );
 }
 
+/** A row shows this many characters of a key, so that it leaves room for the error. */
+const MAX_KEY_LENGTH = 24;
+
 interface RunListProps {
   readonly runs: readonly ListedRun[];
   /** The filter that has found them. A click on a key narrows it. */
@@ -148,7 +164,14 @@ export function RunList({ runs, filter }: RunListProps): JSX.Element {
             </a>
             {(step ?? error) !== undefined && (
               <p>
-                {step !== undefined && <b>{firstLine(step)} </b>}
+                {step !== undefined &&
+                  (isWaiting(state) ? (
+                    <span class="tags">
+                      <a href={linkToRuns({ queue, ...filter, state, step })}>at {firstLine(step)}</a>
+                    </span>
+                  ) : (
+                    <b>{firstLine(step)} </b>
+                  ))}
                 {firstLine(withoutName(error ?? ""))}
               </p>
             )}
@@ -157,7 +180,9 @@ export function RunList({ runs, filter }: RunListProps): JSX.Element {
           <p>
             {key !== undefined && (
               <span class="tags">
-                <a href={linkToRuns({ queue, state, ...filter, key })}>key {visible(key)}</a>
+                <a href={linkToRuns({ queue, state, ...filter, key })} title={visible(key)}>
+                  key {firstLine(key, MAX_KEY_LENGTH)}
+                </a>
               </span>
             )}{" "}
             <Tags tags={tags} />

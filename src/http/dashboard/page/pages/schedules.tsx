@@ -11,7 +11,7 @@ import { useCanChange } from "../access.ts";
 import { changeSchedule, removeSchedule } from "../actions.tsx";
 import { get, queuePath, usePolled } from "../api.ts";
 import { type BoardQueue, mayBeOverdue, OVERDUE_MS } from "../board.ts";
-import { clock, fromNow, isoTime } from "../format.ts";
+import { fromNow, isoTime, zonedTime } from "../format.ts";
 import { Icon } from "../parts/icon.tsx";
 import { PauseChip } from "../parts/pause.tsx";
 import { SearchField } from "../parts/search_field.tsx";
@@ -162,6 +162,7 @@ function Schedule({ of, isOnly, readAt, ...schedule }: ScheduleProps) {
   const { queue, sizes } = of;
   const { name, paused, declared, removed, nextAt, lastAt } = schedule;
   const isOverdue = mayBeOverdue(of) && readAt - (nextAt ?? readAt) >= OVERDUE_MS;
+  const zone = schedule.cron === undefined ? undefined : (schedule.timeZone ?? "UTC");
   const canChange = useCanChange();
   return (
     <li>
@@ -173,15 +174,22 @@ function Schedule({ of, isOnly, readAt, ...schedule }: ScheduleProps) {
         {removed === true && <span class="chip">ends soon</span>}
       </div>
       <div>{!isOnly && <a href={linkTo(["queues", queue])}>{queue}</a>}</div>
-      <p>
-        {nextAt !== undefined && !paused && (
-          <time dateTime={isoTime(nextAt)} title={clock(nextAt)}>
-            {nextAt <= readAt ? "due" : "next"}{" "}
-            {fromNow(nextAt <= readAt ? nextAt : Math.max(nextAt, Date.now()))}
-          </time>
+      <div>
+        <p>
+          {nextAt !== undefined && !paused && (
+            <time dateTime={isoTime(nextAt)}>
+              {nextAt <= readAt ? "due" : "next"}{" "}
+              {fromNow(nextAt <= readAt ? nextAt : Math.max(nextAt, Date.now()))}
+            </time>
+          )}
+          {lastAt !== undefined && <span title={zonedTime(lastAt, zone)}>last {fromNow(lastAt)}</span>}
+        </p>
+        {nextAt !== undefined && (
+          <p>
+            <span>{zonedTime(nextAt, zone)}</span>
+          </p>
         )}
-        {lastAt !== undefined && <span title={clock(lastAt)}>last {fromNow(lastAt)}</span>}
-      </p>
+      </div>
       {canChange && (
         <div class="actions">
           <button

@@ -6,17 +6,28 @@
 import type { JSX } from "preact";
 import type { LimitedKey } from "../../../../broker.ts";
 import type { PausedKey } from "../../../../job/paused_keys/changes.ts";
-import { queuePath, usePolled } from "../api.ts";
+import { useCanChange } from "../access.ts";
+import { call, queuePath, usePolled } from "../api.ts";
 import { clock, rulesText, visible } from "../format.ts";
+import { act } from "./dialog.tsx";
+import { Icon } from "./icon.tsx";
 
 /** Both change rarely, and each poll costs the broker two requests. */
 const POLL_MS = 30_000;
+
+function resumeKey(queue: string, key: string): Promise<void> {
+  return act(async () => {
+    await call("POST", queuePath(queue, "resume"), { key });
+    return `The key ${visible(key)} is no longer paused`;
+  });
+}
 
 export function Keys({ queue }: { readonly queue: string }): JSX.Element | null {
   const { data } = usePolled<{ keys: readonly PausedKey[]; limits: readonly LimitedKey[] }>(
     queuePath(queue, "paused-keys"),
     POLL_MS,
   );
+  const canChange = useCanChange();
   const pauses = new Map(data?.keys.map((one) => [one.key, one]));
   const limits = new Map(data?.limits.map((one) => [one.key, one]));
   const keys = [...new Set([...pauses.keys(), ...limits.keys()])].sort();
@@ -34,6 +45,15 @@ export function Keys({ queue }: { readonly queue: string }): JSX.Element | null 
               <code>{visible(key)}</code>
               {pause && <span class="chip">paused{pause.until && ` until ${clock(pause.until)}`}</span>}
               {limit && <span>at most {rulesText(limit)}</span>}
+              {pause && canChange && (
+                <button
+                  type="button"
+                  onClick={() => resumeKey(queue, key)}
+                  aria-label={`Resume key ${visible(key)}`}
+                >
+                  <Icon name="play" /> Resume key
+                </button>
+              )}
             </li>
           );
         })}

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { RunFilter } from "../../../../job/list/types.ts";
+import { isWaiting, type RunFilter } from "../../../../job/list/types.ts";
 import { STATUSES } from "../../../../job/status.ts";
 import { isoTime } from "../format.ts";
 import { linkToRuns } from "../run_list.ts";
@@ -44,7 +44,12 @@ export function RunFilterFields({ filter, queues }: RunFilterProps): JSX.Element
     </label>
   );
   const text = (label: string, name: "tag" | "key" | "step" | "error") => (
-    <Field label={label} type="search" value={filter[name] ?? ""} onChange={(value) => set(name, value)} />
+    <Field
+      label={label}
+      type="search"
+      value={filter[name] ?? ""}
+      onChange={(value) => set(name, value.trim())}
+    />
   );
   const time = (label: string, name: "since" | "until") => (
     <Field
@@ -60,7 +65,7 @@ export function RunFilterFields({ filter, queues }: RunFilterProps): JSX.Element
       {choice("State", STATUSES, filter.state, (state) => set("state", state))}
       {text("Tag", "tag")}
       {text("Key", "key")}
-      {text("Failing step", "step")}
+      {text(isWaiting(filter.state) ? "Waits at" : "Failing step", "step")}
       {filter.error !== undefined && text("Error", "error")}
       {filter.notUndone && choice("Work", ["not undone"], "not undone", () => set("notUndone", ""))}
       {filter.since || filter.until ? (
