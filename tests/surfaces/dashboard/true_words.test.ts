@@ -64,6 +64,19 @@ test("runs are found by their call, and by a tag with a space behind it", async 
   expect(await textsOf(page, ".runs code")).toEqual(["a"]);
 });
 
+test("a list of blocked runs says where it ends, and shortens long keys", async () => {
+  const stuck = queue("stuck").workflow(() => new Promise(() => {}), { concurrency: 60 });
+  await using app = await open("", { queues: [stuck] });
+  const { jobs, page } = app;
+  await jobs.enqueueMany(stuck, Array(51).fill({ body: null, key: "k".repeat(129) }));
+  await until("all are blocked", async () => {
+    return (await jobs.list({ state: "blocked", limit: 100 })).runs.length === 51;
+  });
+  await search(page, "not an open call");
+  await sees(page, "These are the newest 50 of 51");
+  expect((await textsOf(page, ".runs .tags a"))[0]).toBe(`key ${"k".repeat(24)}…`);
+});
+
 test("a plain queue under Runs keeps the filter, and leads to its jobs", async () => {
   await using app = await open("#/runs?queue=mails");
   await sees(app.page, "mails has a plain handler, so it has no runs. See its jobs");
