@@ -55,8 +55,8 @@ const drainUntil = (isReached: () => unknown) => eventually(() => drain().then(i
 async function follow(page: Page, group: string): Promise<string[]> {
   await click(page, "Queues");
   await click(page, group);
-  await page.waitForSelector(".head .actions button");
-  return (await textsOf(page, ".head .actions button")).map((text) => text.trim());
+  await page.waitForSelector(".head .actions button:not([aria-disabled=true])");
+  return (await textsOf(page, ".head .actions button:not([aria-disabled=true])")).map((text) => text.trim());
 }
 
 test("each piece of advice leads to finished work", async () => {
