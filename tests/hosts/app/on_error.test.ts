@@ -138,7 +138,7 @@ test("a run that succeeds without a signal that it has accepted is reported", as
   for (const id of ["early", "late"]) await app.jobs.enqueue(orders, null, { id });
   await app.jobs.signal(orders, "early", "paid");
   await tester.pass("90m");
-  expect(await app.jobs.signal(orders, "late", "paid")).toBe("delivered");
+  expect(await app.jobs.signal(orders, "late", "paid")).toBe("late");
   await tester.run();
   expect(app.heard).toMatchObject([
     [
