@@ -4,7 +4,7 @@
  * @module
  */
 
-import { useEffect, useReducer, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import type { QueueRules, QueueSizes } from "../../../broker.ts";
 import type { ListedJob } from "../../../producer/shown_job.ts";
 import type { JobDetails } from "../../../producer/single_jobs.ts";
@@ -59,13 +59,30 @@ export interface History {
 }
 
 /** One job or run. Callers who may only read get no notes. */
-export type Job = Omit<JobDetails, "body" | "notes"> & Partial<Pick<JobDetails, "notes">>;
+export interface Job extends Omit<JobDetails, "body" | "notes">, Partial<Pick<JobDetails, "notes">> {
+  /** Names a run until it is restarted. Its `ref` changes whenever it moves. */
+  readonly runRef?: string | undefined;
+  /** Set if the ref in the request names nothing, so that this is the id's newest job. */
+  readonly isRefStale?: true;
+  readonly waitReason?: WaitReason;
+}
+
+/** A job with `?bodies=true`. */
+export type JobWithBody = Job & { readonly body?: string; readonly bodyBase64?: string };
+
+/** Why a job that is due does not start. */
+export type WaitReason = "queuePaused" | "keyPaused" | "limit" | "keyLimit" | "worker";
+
+/** The API lists so many jobs at a time. */
+export const MAX_LISTED = 1_000;
 
 /** `GET /v1/queues/{queue}/{state}`. */
 export interface JobListing {
   readonly jobs: readonly ListedJob[];
   /** Set if only the errors of the first 10,000 jobs were searched. */
   readonly isPartial?: true | undefined;
+  /** Set if a page was asked for, and more follow. */
+  readonly cursor?: string | undefined;
 }
 
 /** `GET /v1/partitions`. Below a partition's path, it has only that name. */
@@ -104,7 +121,7 @@ const TOKEN = "eddy-token";
 export function setToken(token: string | undefined): void {
   if (token === undefined) sessionStorage.removeItem(TOKEN);
   else sessionStorage.setItem(TOKEN, token);
-  refresh();
+  void refresh();
 }
 
 export function hasToken(): boolean {
@@ -176,21 +193,34 @@ export function get<T>(path: string, signal: AbortSignal): Promise<T> {
   return call<T>("GET", path, undefined, signal);
 }
 
+export function post<T>(path: string, options?: object | string): Promise<T> {
+  return call<T>("POST", path, options);
+}
+
+/** Returns an id with which a repeated request counts once. `randomUUID` is missing without HTTPS. */
+export function newRequestId(): string {
+  return `page-${crypto.getRandomValues(new Uint32Array(3)).join("-")}`;
+}
+
+export function delay(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
 /** Returns the path of a queue, or of something in it. */
 export function queuePath(queue: string, ...rest: readonly string[]): string {
   return ["v1/queues", queue, ...rest].map((part, i) => (i === 0 ? part : idToSegment(part))).join("/");
 }
 
-/** Returns the query for a shown job. A dead letter names its state, because a newer job may have its id. */
-export function ownQuery({ state }: { readonly state: string }): { readonly state?: "dead" } {
-  return state === "dead" ? { state } : {};
+/** Returns the query that names a shown job, although other jobs may have its id. */
+export function ownQuery({ ref, runRef }: Pick<Job, "ref" | "runRef">): { readonly ref: string | undefined } {
+  return { ref: runRef ?? ref };
 }
 
-const changes = new EventTarget();
+const polls = new Set<() => Promise<void>>();
 
-/** Polls everything on the page now, because something was changed. */
-export function refresh(): void {
-  changes.dispatchEvent(new Event("change"));
+/** Polls everything on the page now, because something was changed. Resolves when the page has the replies. */
+export async function refresh(): Promise<void> {
+  await Promise.all([...polls].map((poll) => poll()));
 }
 
 let isLive = true;
@@ -198,11 +228,11 @@ let isLive = true;
 /** Stops polling, or goes on. People who read a list may not want it to move. */
 export function setLive(live: boolean): void {
   isLive = live;
-  if (live) refresh();
+  if (live) void refresh();
 }
 
 document.addEventListener("visibilitychange", () => {
-  if (isLive && !document.hidden) refresh();
+  if (isLive && !document.hidden) void refresh();
 });
 
 interface Polled<T> {
@@ -218,15 +248,14 @@ interface Polled<T> {
  */
 export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Read<T> = get): Polled<T> {
   const [state, setState] = useState<Polled<T> & { readonly path?: string }>({});
-  const [polls, poll] = useReducer((n: number, _: undefined) => n + 1, 0);
 
-  // Each poll sends a new request.
   useEffect(() => {
     if (path === undefined) return;
-    const ending = new AbortController();
-    const { signal } = ending;
-    const next = () => poll(undefined);
-    const load = async () => {
+    let ending = new AbortController();
+    const poll = async (): Promise<void> => {
+      ending.abort();
+      ending = new AbortController();
+      const { signal } = ending;
       try {
         const data = await read(path, signal);
         if (!signal.aborted) setState({ path, data });
@@ -237,12 +266,15 @@ export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Re
         if ((error as ApiError).status === 401 || partitionsOf(error as ApiError)) return;
       }
       if (signal.aborted || everyMs === Infinity) return;
-      afterPause(everyMs, () => isLive && next(), signal);
+      afterPause(everyMs, () => isLive && poll(), signal);
     };
-    void load();
-    changes.addEventListener("change", next, { signal });
-    return () => ending.abort();
-  }, [path, everyMs, read, polls]);
+    void poll();
+    polls.add(poll);
+    return () => {
+      polls.delete(poll);
+      ending.abort();
+    };
+  }, [path, everyMs, read]);
 
   return state;
 }

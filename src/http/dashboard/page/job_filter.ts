@@ -15,6 +15,11 @@ export function jobFilterOf(query: URLSearchParams): JobFilter {
   return Object.fromEntries(given.map((name) => [name, query.get(name)]));
 }
 
+/** The API lists the jobs of a key only from the oldest. */
+export function isNewestFirst(state: JobState, { key }: JobFilter): boolean {
+  return state === "dead" && key === undefined;
+}
+
 export function jobsPath(
   queue: string,
   state: JobState,
@@ -22,8 +27,7 @@ export function jobsPath(
   limit: number,
   bodyStart = false,
 ): string {
-  // The API lists the jobs of a key only from the oldest.
-  const newest = (state === "dead" && filter.key === undefined) || undefined;
+  const newest = isNewestFirst(state, filter) || undefined;
   return queuePath(queue, state) + queryOf({ ...filter, limit, newest, bodyStart: bodyStart || undefined });
 }
 

@@ -5,7 +5,12 @@
  */
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { ApiError, type Queue, refresh } from "../api.ts";
+import { ApiError, delay, type Queue, refresh } from "../api.ts";
+import { acceptClick, keepFocus, whileBusy } from "../busy.ts";
+import { ActionButton } from "./action_button.tsx";
+
+/** Says what was done. */
+export type Notice = string | JSX.Element;
 
 export interface Question {
   readonly title: string;
@@ -14,46 +19,61 @@ export interface Question {
   /** The button's text, such as `Delete 12 jobs`. */
   readonly verb: string;
   readonly isDangerous?: boolean;
-  /** Does it, and returns what was done. Gets the fields of the text. */
-  run(fields: FormData): Promise<string>;
+  /** Does it. Gets the fields of the text. */
+  run(fields: FormData): Promise<Notice>;
 }
 
-/** Returns a question about the present state of the queues. */
-type Asking = (queues: readonly Queue[]) => Question;
+/** Draws a dialog about the present state of the queues. */
+type Drawing = (queues: readonly Queue[], close: () => void) => JSX.Element;
 
 interface Place {
-  open(asking: Asking): void;
-  notify(notice: string): void;
+  open(draw: Drawing): void;
+  notify(notice: Notice): void;
 }
 let place: Place = { open() {}, notify() {} };
 
-/** Opens the dialog. The question follows the queues while it is open. */
-export function ask(asking: Asking): void {
-  place.open(asking);
+export function openDialog(draw: Drawing): void {
+  if (acceptClick()) place.open(draw);
 }
 
+export function notify(notice: Notice): void {
+  place.notify(notice);
+}
+
+/** Asks a question that one request answers. It follows the queues while it is open. */
+export function ask(asking: (queues: readonly Queue[]) => Question): void {
+  openDialog((queues, close) => <Dialog {...asking(queues)} close={close} />);
+}
+
+/** Two taps or key presses within this many milliseconds are one. The second may meet another button. */
+const SECOND_PRESS_MS = 500;
+
 /** Does something that needs no question, and reports the outcome. */
-export async function act(run: () => Promise<string>): Promise<void> {
-  try {
-    place.notify(await run());
-  } catch (error) {
-    const isRefused = error instanceof ApiError && error.status >= 400 && error.status < 500;
-    const outcome = isRefused ? "Nothing was changed." : "It may be done, or only a part of it.";
-    place.notify(`${outcome} ${(error as Error).message}`);
-  }
-  refresh();
+export function act(run: () => Promise<Notice>): Promise<void> {
+  return whileBusy(async () => {
+    const secondPress = delay(SECOND_PRESS_MS);
+    notify("");
+    const notice = await run().catch(failureText);
+    await Promise.all([refresh(), secondPress]);
+    notify(notice);
+  });
+}
+
+function failureText(error: Error): string {
+  const isRefused = error instanceof ApiError && error.status >= 400 && error.status < 500;
+  return `${isRefused ? "Nothing was changed." : "It may be done, or only a part of it."} ${error.message}`;
 }
 
 const NOTICE_MS = 20_000;
 
 /** The place where questions and notices appear. The page has one. */
 export function Questions({ queues }: { readonly queues: readonly Queue[] }): JSX.Element {
-  const [asked, setAsked] = useState<{ readonly asking: Asking }>();
-  const [notice, setNotice] = useState("");
-  useEffect(() => {
+  const [opened, setOpened] = useState<{ readonly draw: Drawing }>();
+  const [notice, setNotice] = useState<Notice>("");
+  useLayoutEffect(() => {
     place = {
-      open(asking) {
-        setAsked({ asking });
+      open(draw) {
+        setOpened({ draw });
         setNotice("");
       },
       notify: setNotice,
@@ -66,7 +86,7 @@ export function Questions({ queues }: { readonly queues: readonly Queue[] }): JS
   }, [notice]);
   return (
     <>
-      {asked !== undefined && <Dialog {...asked.asking(queues)} close={() => setAsked(undefined)} />}
+      {opened?.draw(queues, () => setOpened(undefined))}
       <div class="notice" role="status">
         {notice !== "" && <p>{notice}</p>}
       </div>
@@ -79,24 +99,25 @@ interface DialogProps extends Question {
 }
 
 function Dialog({ title, text, verb, isDangerous = false, run, close }: DialogProps): JSX.Element {
-  const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState("");
-  const submit = async (event: SubmitEvent) => {
+  const form = useRef<HTMLFormElement>(null);
+  const submit = (event: SubmitEvent) => {
     event.preventDefault();
     const fields = new FormData(event.currentTarget as HTMLFormElement);
-    setBusy(true);
-    try {
-      place.notify(await run(fields));
-      close();
-      refresh();
-    } catch (failure) {
-      setError((failure as Error).message);
-      setBusy(false);
-    }
+    void whileBusy(async () => {
+      try {
+        notify(await run(fields).finally(refresh));
+        close();
+      } catch (failure) {
+        // Escape closes the dialog, but does not stop its request.
+        if (form.current === null) notify(failureText(failure as Error));
+        else setError((failure as Error).message);
+      }
+    });
   };
   return (
     <Modal title={title} close={close}>
-      <form onSubmit={submit}>
+      <form ref={form} onSubmit={submit}>
         <div class="question">{text}</div>
         {error !== "" && (
           <p class="error" role="alert">
@@ -104,12 +125,8 @@ function Dialog({ title, text, verb, isDangerous = false, run, close }: DialogPr
           </p>
         )}
         <footer>
-          <button type="button" onClick={close}>
-            Cancel
-          </button>
-          <button type="submit" class={isDangerous ? "danger" : "primary"} disabled={isBusy}>
-            {verb}
-          </button>
+          <ActionButton onClick={close}>Close</ActionButton>
+          <ActionButton class={isDangerous ? "danger" : "primary"}>{verb}</ActionButton>
         </footer>
       </form>
     </Modal>
@@ -133,6 +150,7 @@ export function Modal({ title, children, close }: ModalProps): JSX.Element {
       dialog?.close();
       // The dialog does this itself, but not if it is removed while it closes.
       if (before instanceof HTMLElement) before.focus();
+      queueMicrotask(keepFocus);
     };
   }, []);
   return (

@@ -1,23 +1,23 @@
 /**
- * The buttons that control one run.
+ * The buttons that control one run. All are always there, so that none moves under a pointer.
  *
  * @module
  */
 
 import type { JSX } from "preact";
-import type { JobDetails } from "../../../../producer/single_jobs.ts";
 import type { RunDetails } from "../../../../workflow/journal/details.ts";
-import { runNow } from "../actions.tsx";
-import { call, ownQuery, queuePath } from "../api.ts";
+import { runNow } from "../actions/one_job.tsx";
+import { type Job, ownQuery, post, queuePath } from "../api.ts";
 import { visible } from "../format.ts";
 import { queryOf } from "../route.ts";
+import { ActionButton } from "./action_button.tsx";
 import { act, ask } from "./dialog.tsx";
-import { Icon, type IconName } from "./icon.tsx";
 
-interface RunProps extends Pick<JobDetails, "queue" | "id" | "state" | "waitingFor"> {
+interface RunActionsProps {
+  readonly job: Job;
   readonly run: RunDetails;
-  /** True if it waits for a group of jobs. It cannot be paused then. */
-  readonly waitsForGroup: boolean;
+  onDeleted(): void;
+  onRestarted(): void;
 }
 
 const WARNINGS = {
@@ -27,16 +27,17 @@ const WARNINGS = {
 };
 
 export function RunActions({
-  queue,
-  id,
-  state,
-  waitingFor = [],
-  waitsForGroup,
+  job,
   run: { status, reason },
-}: RunProps): JSX.Element {
+  onDeleted,
+  onRestarted,
+}: RunActionsProps): JSX.Element {
+  const { queue, id, state, waitingFor = [], waitsFor, waitReason } = job;
   const send = async (verb: string, from?: unknown): Promise<string> => {
-    const query = verb === "Delete" ? queryOf(ownQuery({ state })) : "";
-    await call("POST", queuePath(queue, "jobs", id, verb.toLowerCase()) + query, from ? { from } : undefined);
+    const path = queuePath(queue, "jobs", id, verb.toLowerCase()) + queryOf(ownQuery(job));
+    await post(path, from ? { from } : undefined);
+    if (verb === "Restart") onRestarted();
+    if (verb === "Delete") onDeleted();
     return verb === "Delete" ? `${id} was deleted` : `Asked to ${verb.toLowerCase()} ${id}`;
   };
   const confirm = (verb: keyof typeof WARNINGS): void =>
@@ -59,25 +60,39 @@ export function RunActions({
       isDangerous: true,
       run: (fields) => send(verb, fields.get("from")),
     }));
-  const button = (label: string, icon: IconName, onClick: () => void): JSX.Element => (
-    <button type="button" class={label === "Resume" ? "primary" : undefined} onClick={onClick}>
-      <Icon name={icon} /> {label}
-    </button>
-  );
   const hasEnded = state === "done" || state === "dead";
+  const ending = hasEnded ? "Delete" : "Cancel";
   const canResume = status === "paused" || status === "blocked" || (status === "failed" && !reason);
+  const canPause = !hasEnded && !canResume && waitsFor === undefined;
   const isDelayed =
     status === "delayed" ||
     (!canResume && waitingFor.some(({ kind }) => kind === "sleep" || kind === "retry"));
   return (
-    <div class="actions">
-      {hasEnded
-        ? button("Delete", "remove", () => confirm("Delete"))
-        : button("Cancel", "cross", () => confirm("Cancel"))}
-      {(hasEnded || status === "blocked") && button("Restart", "again", () => confirm("Restart"))}
-      {!hasEnded && !canResume && !waitsForGroup && button("Pause", "pause", () => act(() => send("Pause")))}
-      {canResume && button("Resume", "play", () => act(() => send("Resume")))}
-      {isDelayed && button("Run now", "play", () => runNow(queue, id))}
+    <div class="actions even">
+      <ActionButton icon={hasEnded ? "remove" : "cross"} onClick={() => confirm(ending)}>
+        {ending}
+      </ActionButton>
+      <ActionButton
+        icon="again"
+        applies={hasEnded || status === "blocked"}
+        onClick={() => confirm("Restart")}
+      >
+        Restart
+      </ActionButton>
+      <ActionButton icon="pause" applies={canPause} onClick={() => act(() => send("Pause"))}>
+        Pause
+      </ActionButton>
+      <ActionButton
+        icon="play"
+        class={canResume ? "primary" : ""}
+        applies={canResume}
+        onClick={() => act(() => send("Resume"))}
+      >
+        Resume
+      </ActionButton>
+      <ActionButton icon="bolt" applies={isDelayed && waitReason === undefined} onClick={() => runNow(job)}>
+        Run now
+      </ActionButton>
     </div>
   );
 }

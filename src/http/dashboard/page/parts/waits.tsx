@@ -9,11 +9,11 @@ import type { JobRef } from "../../../../broker.ts";
 import type { JobWait } from "../../../../job/waits/details.ts";
 import type { Signalled } from "../../../../job/waits/signal.ts";
 import { useCanChange } from "../access.ts";
-import { call, queuePath } from "../api.ts";
+import { newRequestId, post, queuePath } from "../api.ts";
 import { clock, count, firstLine, fromNow, visible } from "../format.ts";
 import { linkTo } from "../route.ts";
+import { ActionButton } from "./action_button.tsx";
 import { ask } from "./dialog.tsx";
-import { Icon } from "./icon.tsx";
 
 const WORDS: Record<JobWait["kind"], { readonly what: string; readonly end: string }> = {
   sleep: { what: "Sleeps at", end: "wakes" },
@@ -53,13 +53,13 @@ export function ShortList({ children }: { readonly children: readonly JSX.Elemen
   );
 }
 
-export function WaitList({
-  job,
-  waits,
-}: {
+interface WaitListProps {
   readonly job: JobRef;
   readonly waits: readonly JobWait[];
-}): JSX.Element {
+  readonly isPaused?: boolean;
+}
+
+export function WaitList({ job, waits, isPaused = false }: WaitListProps): JSX.Element {
   const canChange = useCanChange();
   return (
     <ShortList>
@@ -76,9 +76,9 @@ export function WaitList({
           </span>
           {wait.child !== undefined && <JobLink {...wait.child} />}
           {wait.kind === "signal" && canChange && (
-            <button type="button" class="primary" onClick={() => askToSend(job, wait)}>
-              <Icon name="bolt" /> Send {nounOf(wait)}
-            </button>
+            <ActionButton icon="bolt" class="primary" onClick={() => askToSend(job, wait, isPaused)}>
+              Send {nounOf(wait)}
+            </ActionButton>
           )}
         </li>
       ))}
@@ -99,17 +99,18 @@ function messageOf(json: string, id: string): string {
   }
 }
 
-function askToSend({ queue, id }: JobRef, wait: JobWait): void {
+function askToSend({ queue, id }: JobRef, wait: JobWait, isPaused: boolean): void {
   const { name, isMessage } = wait;
   const noun = nounOf(wait);
   // With it, a second click after a lost response adds no second message.
-  const messageId = `${Date.now()}-${Math.random()}`;
+  const messageId = newRequestId();
   ask(() => ({
     title: `Send the ${noun} “${visible(name)}”?`,
     text: (
       <>
         <p>
-          <code>{visible(id)}</code> goes on with this value. This cannot be undone.
+          <code>{visible(id)}</code> goes on with this value{isPaused && " once it is resumed"}. This cannot
+          be undone.
         </p>
         <label class="field wide">
           Value, as JSON
@@ -121,13 +122,13 @@ function askToSend({ queue, id }: JobRef, wait: JobWait): void {
     async run(fields) {
       const path = queuePath(queue, "jobs", id, `${noun}s`, name);
       const json = String(fields.get("value"));
-      const { outcome } = await call<{ outcome: Signalled }>(
-        "POST",
+      const { outcome } = await post<{ outcome: Signalled | "late" }>(
         path,
         isMessage ? messageOf(json, messageId) : json,
       );
       return {
         delivered: `The ${noun} was delivered`,
+        late: `The ${noun} came too late, because the wait had ended. It is kept, and only a later wait for “${visible(name)}” reads it`,
         repeated: "The job had this signal already, and keeps its first value",
         ended: `The job has ended, so the ${noun} had no effect`,
       }[outcome];
