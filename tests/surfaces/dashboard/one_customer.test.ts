@@ -100,6 +100,8 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     await retryNow(page, "with the key “acme” and the error", COUNT);
     expect(await app.attempts(app.mails)).toEqual(Array(COUNT).fill("acme"));
 
+    await click(page, "Show all");
+    await page.waitForSelector("::-p-text(Only jobs with)", { hidden: true });
     await page.type("main input[type=search]", "returned 503");
     await sees(page, "Only key acme-eu");
     await retryNow(page, "with “returned 503” in its id, key or error", (2 * COUNT).toLocaleString("en"));
@@ -150,6 +152,8 @@ test("a key narrows a group or a search, and a question says that it covers seve
   await retryNow(page, "with the key “acme” and the error", 3);
   expect(await app.attempts(app.mails)).toEqual(Array(3).fill("acme"));
 
+  await click(page, "Show all");
+  await page.waitForSelector("::-p-text(Only jobs with)", { hidden: true });
   await page.type("main input[type=search]", "refused");
   await sees(page, "Only key acme-eu");
   await click(page, "Delete all found");

@@ -6,7 +6,7 @@ import { BROKERS, deploy, TOKEN } from "../../hosts/workers/drains_app.ts";
 import { accessibilityFaults, openPage, startBrowser } from "../../support/browser.ts";
 import { eventually } from "../../support/eventually.ts";
 import { sized } from "../../support/sized.ts";
-import { click, sees, textsOf } from "./reading.ts";
+import { click, offered, sees } from "./reading.ts";
 
 const COUNT = sized(150, 1_000);
 const RUNS = sized(40, 100);
@@ -55,8 +55,8 @@ test.each(["Redis", "NATS"])(
     await page.locator("a.job").click();
     await sees(page, "Run now", "button");
     // NATS cannot delete a job without a record.
-    const buttons = (await textsOf(page, ".actions button")).map((text) => text.trim());
-    expect(buttons).toEqual(kind === "NATS" ? ["Run now"] : ["Delete", "Run now"]);
+    expect(await offered(page)).toEqual(kind === "NATS" ? ["Run now"] : ["Delete", "Run now"]);
+    if (kind === "NATS") await sees(page, "if it was enqueued without an id");
 
     for (const [name, count] of Object.entries({ mails: COUNT, runs: RUNS })) {
       await page.goto(url.replace(/#.*/, "#/"));

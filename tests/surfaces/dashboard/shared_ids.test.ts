@@ -32,7 +32,7 @@ test.each(["its page", "the list"])("deleted from %s", async (place) => {
     await sees(page, "first try");
     await click(page, "Delete");
     await click(page, "Delete job");
-    await sees(page, "was cancelled", ".notice");
+    await sees(page, "was deleted", ".notice");
   } else {
     await page.locator("li input[type=checkbox]").click();
     await click(page, "Delete");

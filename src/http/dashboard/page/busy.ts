@@ -12,7 +12,7 @@ let isBusy = false;
 let hasClickActed = false;
 
 // After the first click, a dialog or another button may be under the pointer.
-addEventListener(
+document.addEventListener(
   "click",
   (event) => {
     if (event.detail === 1) hasClickActed = false;
@@ -24,9 +24,13 @@ addEventListener(
 );
 
 // A held key would press each button that gets the focus, and send a dialog's form.
-addEventListener("keydown", (event) => event.repeat && event.key === "Enter" && event.preventDefault(), {
-  capture: true,
-});
+document.addEventListener(
+  "keydown",
+  (event) => event.repeat && event.key === "Enter" && event.preventDefault(),
+  {
+    capture: true,
+  },
+);
 
 /** Returns false while a change is in flight. Otherwise, the rest of a double click is ignored. */
 export function acceptClick(): boolean {

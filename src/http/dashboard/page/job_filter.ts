@@ -9,10 +9,10 @@ import { queuePath } from "./api.ts";
 import { clock, visible, withoutName } from "./format.ts";
 import { queryOf } from "./route.ts";
 
-/** Returns the filter in an address. */
+/** Returns the filter in an address. A pasted search often has a space at its end. */
 export function jobFilterOf(query: URLSearchParams): JobFilter {
-  const given = ["key", "error", "search"].filter((name) => query.get(name));
-  return Object.fromEntries(given.map((name) => [name, query.get(name)]));
+  const fields = { key: query.get("key"), error: query.get("error"), search: query.get("search")?.trim() };
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
 }
 
 /** The API lists the jobs of a key only from the oldest. */
