@@ -252,6 +252,8 @@ describe.each(KINDS)("on %s", (kind) => {
     ]);
     expect(await failed(app)).toBe(0);
     expect(await accessibilityFaults(page)).toEqual([]);
+    await page.click("dialog li a");
+    await page.waitForSelector("dialog", { hidden: true });
   });
 });
 

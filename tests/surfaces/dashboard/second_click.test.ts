@@ -27,6 +27,15 @@ const placesOf = (page) =>
   );
 const focused = (page) => page.evaluate(() => document.activeElement.textContent.trim());
 
+/** Presses Tab until the focus is on this text or label. */
+async function tabTo(page, wanted) {
+  const read = () =>
+    page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent.trim());
+  for (let tabs = 0; tabs < 40 && !(await read()).startsWith(wanted); tabs++)
+    await page.keyboard.press("Tab");
+  expect(await read()).toStartWith(wanted);
+}
+
 describe.each(KINDS)("on %s", (kind) => {
   const test = sharedTest(kind, KINDS);
 
@@ -122,23 +131,19 @@ test("the keyboard keeps its place through a change, and a held Enter confirms n
   await app.jobs.start();
   const page = await app.open("runs/runs/order");
   const sent = await changesOf(page);
-  const tabTo = async (text) => {
-    for (let tabs = 0; tabs < 30 && (await focused(page)) !== text; tabs++) await page.keyboard.press("Tab");
-    expect(await focused(page)).toBe(text);
-  };
   await sees(page, "waiting", ".head .chip");
-  await tabTo("Pause");
+  await tabTo(page, "Pause");
   await page.keyboard.press("Enter");
   await sees(page, "Asked to pause", ".notice");
   await sees(page, "paused", ".head .chip");
   expect(await focused(page)).toBe("Pause");
 
-  await tabTo("Send signal");
+  await tabTo(page, "Send signal");
   await page.keyboard.down("Enter");
   await sees(page, "once it is resumed", "dialog");
   await page.keyboard.down("Enter");
   await page.keyboard.up("Enter");
-  await tabTo("Send");
+  await tabTo(page, "Send");
   expect(sent).toEqual(["pause"]);
   await page.keyboard.press("Enter");
   await sees(page, "The signal was delivered", ".notice");
@@ -147,4 +152,31 @@ test("the keyboard keeps its place through a change, and a held Enter confirms n
   );
   await click(page, "Resume");
   await sees(page, "done", ".head .chip");
+});
+
+test("the keyboard alone leads from the first page to a dead letter, deletes it, and opens the runs", async () => {
+  await using app = await operate(browser, "SQLite");
+  await app.add(
+    app.mails,
+    many(2, (n) => ({ id: `mail-${n}`, body: { error: "down" } })),
+  );
+  const page = await app.open("");
+  const enter = async (wanted, next, selector) => {
+    await tabTo(page, wanted);
+    await page.keyboard.press("Enter");
+    await sees(page, next, selector);
+  };
+  await sees(page, "Fix the cause");
+  await enter("mails", "Choose all 2", "main");
+  await tabTo(page, "Choose mail-1");
+  await page.keyboard.press("Space");
+  await enter("Delete 1 job", "Delete 1 failed job", "dialog button");
+  expect(await focused(page)).toBe("Close");
+  await enter("Delete 1 failed job", "was deleted", ".notice");
+  await page.waitForSelector("dialog", { hidden: true });
+  expect(await focused(page)).toBe("Delete chosen");
+  await enter("PermanentError: down", "Attempt 1 failed", ".timeline");
+  await enter("Redrive", "is ready again", ".notice");
+  expect(await focused(page)).toBe("mail-0");
+  await enter("Runs", "No workflow has a run yet", "main");
 });

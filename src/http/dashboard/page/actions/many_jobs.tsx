@@ -14,7 +14,7 @@ import { count, counted } from "../format.ts";
 import { filterText, isNewestFirst, jobsPath } from "../job_filter.ts";
 import { askMany, type Plan } from "../parts/long_action.tsx";
 import { failedUntilNow } from "./failed_until_now.ts";
-import { filterSteps, NOTHING, type RefsReply, refSteps, type Step } from "./steps.ts";
+import { cursorSteps, type RefsReply, refSteps, type Step } from "./steps.ts";
 
 export type JobAction = "delete" | "redrive";
 
@@ -135,13 +135,13 @@ export function changeAll(action: JobAction, queue: string, state: ClearedState)
       state === "dead" && (await failedUntilNow(queue, (jobs) => jobSteps(action, queue, jobs), signal));
     if (bounded)
       return planOf(action, { queue, state, ...bounded, scope: "Jobs that fail from now on stay." });
-    const step: Step = async () => {
+    const step = cursorSteps(async () => {
       const changed =
         action === "redrive"
           ? (await post<Redriven>(queuePath(queue, "redrive"))).redriven
           : (await post<{ cleared: number }>(queuePath(queue, "clear"), { states: [state] })).cleared;
-      return { ...NOTHING, changed, isDone: true };
-    };
+      return { changed, refused: [] };
+    });
     return planOf(action, {
       queue,
       state,
@@ -167,7 +167,7 @@ export function retryNow(queue: string, filter: RetryFilter): void {
     verb: "Retry now",
     noun: "retrying job",
     outcome: "made ready",
-    step: filterSteps(queuePath(queue, "retry-now"), filter),
+    step: cursorSteps((cursor) => post(queuePath(queue, "retry-now"), { ...filter, cursor })),
     notice: (changed) =>
       `${counted(changed, "retrying job")} of ${queue} ${changed === 1 ? "is" : "are"} ready now`,
     ifIncomplete: "There were too many jobs to check all. Press Retry now again.",

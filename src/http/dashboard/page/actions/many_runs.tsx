@@ -5,12 +5,12 @@
  */
 import { ACTS_ON, endsKey, type ListedRun, type RunFilter, refuses } from "../../../../job/list/types.ts";
 import { post } from "../api.ts";
-import { capital, counted, visible } from "../format.ts";
+import { capital, counted, firstLine } from "../format.ts";
 import { filterText } from "../job_filter.ts";
 import { askMany } from "../parts/long_action.tsx";
 import { replaceSearch } from "../route.ts";
 import { linkToRuns, RUNS_PER_PAGE, readRuns, runsPath } from "../run_list.ts";
-import { filterSteps, refSteps, type Step } from "./steps.ts";
+import { cursorSteps, refSteps, type Step } from "./steps.ts";
 
 /** `resume` also takes the failed runs, so `redrive` needs no button. */
 export const RUN_ACTIONS = {
@@ -89,7 +89,7 @@ export function stopAllWork(filter: RunFilter): void {
       .filter(({ queue, served }) => served !== false && queue === (filter.queue ?? queue))
       .map(({ queue }) => queue);
     return {
-      title: `Stop all work of ${visible(filter.key ?? filter.tag ?? "")}?`,
+      title: `Stop all work of ${firstLine(filter.key ?? filter.tag ?? "", 40)}?`,
       text: (
         <>
           <p>
@@ -114,7 +114,7 @@ export function stopAllWork(filter: RunFilter): void {
       isDangerous: true,
       noun: endsKey("cancel", filter) ? "job" : "run",
       outcome: "cancelled",
-      step: filterSteps("v1/runs/cancel", filter),
+      step: cursorSteps((cursor) => post("v1/runs/cancel", { ...filter, cursor })),
       ifIncomplete: "Work may be left. Check that a worker is running, and stop it again.",
     };
   });

@@ -4,7 +4,7 @@
  * @module
  */
 import type { BulkPage, BulkRefusal } from "../../../../job/list/types.ts";
-import { ApiError, delay, newRequestId, post } from "../api.ts";
+import { ApiError, delay, newRequestId } from "../api.ts";
 
 /** A job or a run as a list has shown it. RabbitMQ's jobs have no ref. */
 export interface Listed {
@@ -129,12 +129,12 @@ function isLost(error: unknown): boolean {
   return error instanceof ApiError && (error.status === 0 || (error.status >= 500 && error.code === ""));
 }
 
-/** Changes whatever matches a filter, so its question must name no number. */
-export function filterSteps(path: string, filter: object): Step {
+/** Changes whatever matches when the requests arrive, so its question must name no number. */
+export function cursorSteps(send: (cursor: string | undefined) => Promise<BulkPage>): Step {
   let cursor: string | undefined;
   let isUnsure = false;
   return async () => {
-    const page = await post<BulkPage>(path, { ...filter, cursor }).catch((error) => {
+    const page = await send(cursor).catch((error) => {
       isUnsure = true;
       throw error;
     });

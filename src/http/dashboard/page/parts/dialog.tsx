@@ -7,6 +7,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError, delay, type Queue, refresh } from "../api.ts";
 import { acceptClick, keepFocus, whileBusy } from "../busy.ts";
+import { useRoute } from "../route.ts";
 import { ActionButton } from "./action_button.tsx";
 
 /** Says what was done. */
@@ -79,6 +80,8 @@ export function Questions({ queues }: { readonly queues: readonly Queue[] }): JS
       notify: setNotice,
     };
   }, []);
+  // A link in a dialog, or the browser's Back, leads to another page.
+  useLayoutEffect(() => setOpened(undefined), [useRoute().path.join("/")]);
   useEffect(() => {
     if (notice === "") return;
     const timer = setTimeout(() => setNotice(""), NOTICE_MS);
