@@ -19,15 +19,12 @@ test("a ticked job is redriven, and the others are deleted", async () => {
   const rabbit = stack.adopt(await startRabbitMq(), (one) => one.stop());
   const served = stack.adopt(await serve({ queues: [mails], broker: rabbit.url }), (one) => one.stop());
   const browser = stack.adopt(await startBrowser(), (one) => one.close());
-  for (const id of ["a", "b", "c"]) await served.jobs.enqueue(mails, {}, { id });
-  await eventually(
-    () => served.jobs.counts(mails),
-    ({ failed }) => failed === 3,
-  );
-  isDown = false;
+  const [, { id }] = await served.jobs.enqueueMany(mails, Array(3).fill({ body: {} }));
   const session = { "eddy-token": TOKEN };
   const { page } = await openPage(browser, `${served.url}#/queues/mails/dead`, { session });
-  await page.locator("input[aria-label='Choose b']").click();
+  await sees(page, "Choose all 3");
+  isDown = false;
+  await page.locator(`input[aria-label='Choose ${id}']`).click();
   await click(page, "Redrive 1 job");
   await sees(page, "The others stay", "dialog");
   await click(page, "Redrive 1 job");
@@ -40,5 +37,5 @@ test("a ticked job is redriven, and the others are deleted", async () => {
       () => sent,
       ({ length }) => length > 0,
     ),
-  ).toEqual(["b"]);
+  ).toEqual([id]);
 }, 300_000);
