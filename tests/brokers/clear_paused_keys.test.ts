@@ -88,7 +88,7 @@ describe.each(Object.keys(STORES).filter((name) => name !== "memory"))("%s", (na
   );
 });
 
-test("a clear says so if it leaves a job whose id a running job has too", async () => {
+test("a clear takes a delayed job, and spares the running one with its id", async () => {
   const store = await STORES.sqlite();
   const { promise: isReleased, resolve: release } = Promise.withResolvers();
   const work = queue("debounced").handle(() => isReleased);
@@ -104,10 +104,8 @@ test("a clear says so if it leaves a job whose id a running job has too", async 
     );
     await jobs.enqueue(work, 2, { ...options, delay: "1 day" });
     await jobs.enqueue(work, 3, { delay: "1 day" });
-    await expect(jobs.clear(work, { state: "delayed" })).rejects.toThrow(
-      "Deleted 1 job of queue debounced, and left 1",
-    );
-    expect(await jobs.counts(work)).toEqual({ ready: 0, delayed: 1, running: 1, failed: 0 });
+    expect(await jobs.clear(work, { state: "delayed" })).toBe(2);
+    expect(await jobs.counts(work)).toEqual({ ready: 0, delayed: 0, running: 1, failed: 0 });
   } finally {
     release();
     await jobs.close();

@@ -75,16 +75,19 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     expect((await app.jobs.peek(app.work, { state: "failed", key: "ada" })).jobs).toEqual([]);
   });
 
-  test.each(ACTIONS)("a %s goes on behind a page of refused jobs, and names each once", async (action) => {
-    await using app = open();
-    const ids = many(60, (n) => `shared-${n}`);
-    await app.bury(ids.map((id) => ({ body: 0, id, key: "bob" })));
-    await app.bury(ids.map((id) => ({ body: 0, id, key: "ada" })));
-    await app.bury(many(70, (body) => ({ body, key: "ada" })));
-    const { changed, refused } = await app.overHttp(action, "ada");
-    expect([changed, refused.map(({ id }) => id).sort()]).toEqual([70, ids.sort()]);
-    expect((await app.jobs.counts(app.work)).failed).toBe(120);
-  });
+  test.each(ACTIONS)(
+    "a %s takes each dead letter of a key, although older ones of another key have their ids",
+    async (action) => {
+      await using app = open();
+      const ids = many(60, (n) => `shared-${n}`);
+      await app.bury(ids.map((id) => ({ body: 0, id, key: "bob" })));
+      await app.bury(ids.map((id) => ({ body: 0, id, key: "ada" })));
+      await app.bury(many(70, (body) => ({ body, key: "ada" })));
+      expect(await app.overHttp(action, "ada")).toEqual({ changed: 130, refused: [] });
+      const { jobs } = await app.jobs.peek(app.work, { state: "failed", limit: 200 });
+      expect(jobs.map(({ key }) => key)).toEqual(ids.map(() => "bob"));
+    },
+  );
 
   if (name === "postgres")
     test("a dead letter counts although a later one has an earlier time", async () => {

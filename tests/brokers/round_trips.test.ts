@@ -125,7 +125,7 @@ const TABLE: Record<string, Row> = {
     call: async ({ jobs, work }) => expect(await jobs.clear(work, { state: "delayed" })).toBe(COUNT),
   },
   retryNow: {
-    most: [12, 60],
+    most: [8, 20],
     options: { backoff: () => 3_600_000 },
     async before({ add, jobs, work }) {
       await add(() => ({ body: "retry" }));
@@ -145,15 +145,15 @@ const TABLE: Record<string, Row> = {
     call: async ({ jobs, work }) =>
       expect((await jobs.redrive(work, { ids: IDS.slice(0, 10) })).redriven).toBe(10),
   },
-  "redrive by key": { most: [10, 40], before: (app) => app.bury(), call: byKey("redrive") },
-  "delete by key": { most: [18, 80], before: (app) => app.bury(), call: byKey("delete") },
+  "redrive by key": { most: [7, 28], before: (app) => app.bury(), call: byKey("redrive") },
+  "delete by key": { most: [7, 20], before: (app) => app.bury(), call: byKey("delete") },
   "cancel ready jobs by key": {
-    most: [30, 120],
+    most: [20, 75],
     before: (app) => app.add(() => ({ key: "ada" })),
     call: byKey("cancel"),
   },
   "cancel delayed jobs with ids by key": {
-    most: [30, 120],
+    most: [20, 50],
     before: (app) => app.add((n) => ({ key: "ada", id: IDS[n], ...LATER })),
     call: byKey("cancel"),
   },

@@ -207,7 +207,7 @@ function Finder({ board }: { readonly board: Board | undefined }) {
     const text = input.current?.value.trim() ?? "";
     if (text === "") return;
     if (board?.queues.some(({ queue }) => queue === text)) go(["queues", text]);
-    else if (location.hash === linkTo(["find"], text)) refresh();
+    else if (location.hash === linkTo(["find"], text)) void refresh();
     else go(["find"], text);
     if (input.current !== null) input.current.value = "";
   };

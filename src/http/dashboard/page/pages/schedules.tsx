@@ -8,11 +8,11 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { ScheduleDetails } from "../../../../schedules/details.ts";
 import type { SchedulePage } from "../../../monitoring/schedule_pages.ts";
 import { useCanChange } from "../access.ts";
-import { changeSchedule, removeSchedule } from "../actions.tsx";
+import { changeSchedule, removeSchedule } from "../actions/schedules.tsx";
 import { get, queuePath, usePolled } from "../api.ts";
 import { type BoardQueue, mayBeOverdue, OVERDUE_MS } from "../board.ts";
 import { fromNow, isoTime, zonedTime } from "../format.ts";
-import { Icon } from "../parts/icon.tsx";
+import { ActionButton } from "../parts/action_button.tsx";
 import { PauseChip } from "../parts/pause.tsx";
 import { SearchField } from "../parts/search_field.tsx";
 import { linkTo, queryOf, replaceSearch, useRoute } from "../route.ts";
@@ -192,27 +192,25 @@ function Schedule({ of, isOnly, readAt, ...schedule }: ScheduleProps) {
       </div>
       {canChange && (
         <div class="actions">
-          <button
-            type="button"
+          <ActionButton
+            icon="bolt"
+            label={`Run now: ${name}`}
             onClick={() => changeSchedule(queue, name, "trigger")}
-            aria-label={`Run now: ${name}`}
           >
-            <Icon name="bolt" /> Run now
-          </button>
-          <button
-            type="button"
+            Run now
+          </ActionButton>
+          <ActionButton
+            icon={paused ? "play" : "pause"}
+            label={`${paused ? "Resume" : "Pause"}: ${name}`}
             onClick={() => changeSchedule(queue, name, paused ? "resume" : "pause")}
-            aria-label={`${paused ? "Resume" : "Pause"}: ${name}`}
           >
-            <Icon name={paused ? "play" : "pause"} /> {paused ? "Resume" : "Pause"}
-          </button>
-          <button
-            type="button"
+            {paused ? "Resume" : "Pause"}
+          </ActionButton>
+          <ActionButton
+            icon="remove"
+            label={`Remove ${name}`}
             onClick={() => removeSchedule(queue, name, declared)}
-            aria-label={`Remove ${name}`}
-          >
-            <Icon name="remove" />
-          </button>
+          />
         </div>
       )}
     </li>

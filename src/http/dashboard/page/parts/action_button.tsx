@@ -12,7 +12,9 @@ interface ActionButtonProps {
   readonly class?: string;
   /** False if the action does not fit now. The button keeps its place. Default true. */
   readonly applies?: boolean;
-  readonly children: ComponentChildren;
+  /** Its name for screen readers, if other rows have the same button. */
+  readonly label?: string;
+  readonly children?: ComponentChildren;
   /** Left out for the button that sends a form. */
   onClick?(): unknown;
 }
@@ -24,6 +26,7 @@ export function ActionButton(props: ActionButtonProps): JSX.Element {
     <button
       type={onClick ? "button" : "submit"}
       class={props.class}
+      aria-label={props.label}
       // With `disabled`, the button would lose the keyboard's focus.
       aria-disabled={isDisabled}
       onClick={(event) => (isDisabled ? event.preventDefault() : onClick?.())}

@@ -1,17 +1,14 @@
 /**
- * The parts that the pages of a job and of a run share: facts, progress, values and the body.
+ * The parts that the pages of a job and of a run share: facts, progress and values.
  *
  * @module
  */
 
 import type { ComponentChildren, JSX } from "preact";
-import { useState } from "preact/hooks";
-import { useCanChange } from "../access.ts";
-import { type Job, ownQuery, queuePath, usePolled } from "../api.ts";
+import type { Job } from "../api.ts";
 import { duration, firstLine, fromNow, visible } from "../format.ts";
-import { queryOf } from "../route.ts";
 import { Tags } from "./status.tsx";
-import { Hidden, Json, jsonText, LongText } from "./text.tsx";
+import { Hidden, Json } from "./text.tsx";
 import { JobLink } from "./waits.tsx";
 
 export function Facts(job: Job): JSX.Element {
@@ -78,43 +75,4 @@ export function Values({
       </ol>
     </section>
   );
-}
-
-/** The job's body. It is only asked for when somebody wants to see it. */
-export function Body({ queue, id, state }: Job): JSX.Element | null {
-  const [isShown, setShown] = useState(false);
-  const path = queuePath(queue, "jobs", id) + queryOf({ bodies: true, ...ownQuery({ state }) });
-  const { data, error } = usePolled<{ body?: string; bodyBase64?: string }>(
-    isShown ? path : undefined,
-    Infinity,
-  );
-  if (!useCanChange()) return null;
-  return (
-    <section>
-      <h2>Body</h2>
-      {!isShown && (
-        <button type="button" onClick={() => setShown(true)}>
-          Show body
-        </button>
-      )}
-      {error !== undefined && data === undefined && <p class="error">{error.message}</p>}
-      {data !== undefined && (
-        <LongText label="Body" text={pretty(data.body) ?? `base64: ${data.bodyBase64}`} />
-      )}
-    </section>
-  );
-}
-
-/** Larger texts stay as they are, in characters. */
-const MAX_PRETTY = 100_000;
-
-/** Returns JSON with a line for each field. Leaves other texts, and JSON that this would change. */
-function pretty(body: string | undefined): string | undefined {
-  if (body === undefined || body.length > MAX_PRETTY) return body;
-  try {
-    const value: unknown = JSON.parse(body);
-    return JSON.stringify(value) === body ? jsonText(value) : body;
-  } catch {
-    return body;
-  }
 }

@@ -9,8 +9,8 @@ import type { PausedKey } from "../../../../job/paused_keys/changes.ts";
 import { useCanChange } from "../access.ts";
 import { call, queuePath, usePolled } from "../api.ts";
 import { clock, rulesText, visible } from "../format.ts";
+import { ActionButton } from "./action_button.tsx";
 import { act } from "./dialog.tsx";
-import { Icon } from "./icon.tsx";
 
 /** Both change rarely, and each poll costs the broker two requests. */
 const POLL_MS = 30_000;
@@ -46,13 +46,13 @@ export function Keys({ queue }: { readonly queue: string }): JSX.Element | null 
               {pause && <span class="chip">paused{pause.until && ` until ${clock(pause.until)}`}</span>}
               {limit && <span>at most {rulesText(limit)}</span>}
               {pause && canChange && (
-                <button
-                  type="button"
+                <ActionButton
+                  icon="play"
+                  label={`Resume key ${visible(key)}`}
                   onClick={() => resumeKey(queue, key)}
-                  aria-label={`Resume key ${visible(key)}`}
                 >
-                  <Icon name="play" /> Resume key
-                </button>
+                  Resume key
+                </ActionButton>
               )}
             </li>
           );
