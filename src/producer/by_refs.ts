@@ -139,6 +139,7 @@ async function inSteps<Counts extends Record<string, number>>(
   none: Counts,
   step: (refs: readonly string[], mostRuns: number) => Promise<Step<Counts>>,
 ): Promise<RefResult & Counts> {
+  const requestLimit = broker.requests + platform.limits.requests;
   const lastRequest = broker.requests + SHARE_OF_REQUESTS * platform.limits.requests;
   const endsAt = platform.wallNow() + PAGE_MS;
   const totals: Record<string, number> = { ...none };
@@ -146,7 +147,9 @@ async function inSteps<Counts extends Record<string, number>>(
   while (left.length > 0) {
     const before = broker.requests;
     const affordable = Math.floor((lastRequest - before) / REQUESTS_PER_RUN);
-    const done = await step(left.splice(0, size), Math.max(1, Math.min(RUNS_PER_STEP, affordable)));
+    // A ref does not show its job's size. On Redis, two jobs of 1 MB take a request.
+    const some = left.splice(0, Math.min(size, requestLimit - before));
+    const done = await step(some, Math.max(1, Math.min(RUNS_PER_STEP, affordable)));
     for (const [name, count] of Object.entries(done.counts)) totals[name] = (totals[name] ?? 0) + count;
     left.unshift(...(done.left ?? []));
     refused.push(...done.refused);

@@ -4,38 +4,55 @@
  *
  * @module
  */
-import type { FullQueue, QueueRecord } from "../broker.ts";
 import { BrokerError } from "../errors.ts";
+import type { FullTarget } from "../job/control_target.ts";
+import { hashOf } from "../util/hash.ts";
 
-/** The record with the results of a queue's last actions, as pairs of a request's id and its result. */
-const LAST_RESULTS = "last-actions";
+/** The record with a queue's last actions, as pairs of a name and a result. The result is null until it ends. */
+const LAST_ACTIONS = "last-actions";
 /** Several operators may act at once, and each may have to repeat a request. */
-const KEPT_RESULTS = 5;
+const KEPT_ACTIONS = 5;
+/** A repeat waits for the first request in these steps of milliseconds. Then it takes that one for failed. */
+const WAITS_MS = [250, 750, 2_000, 4_000, 0];
 
-/** Calls `act`, unless one of the queue's last requests had this id. */
-export async function onceFor<Result>(
-  queue: FullQueue,
+/** Calls `act`, unless one of the queue's last requests had this id and these refs. */
+export async function onceFor<Result extends object>(
+  target: FullTarget,
   requestId: string | undefined,
+  refs: readonly string[],
   act: () => Promise<Result>,
 ): Promise<Result> {
   if (requestId === undefined) return act();
-  const read = async (): Promise<QueueRecord | undefined> =>
-    (await queue.readRecords({ kind: "named", names: [LAST_RESULTS] })).records[0];
-  const resultsIn = (record?: QueueRecord): [string, Result][] => JSON.parse(record?.value ?? "[]");
-  let stored = await read();
-  const earlier = resultsIn(stored).find(([id]) => id === requestId);
-  if (earlier) return earlier[1];
-
+  const name = `${requestId} ${hashOf(refs.join(" "))}`;
+  for (const waitMs of WAITS_MS) {
+    const earlier = await note<Result>(target, name, null);
+    if (earlier) return earlier;
+    if (earlier === undefined) break;
+    await new Promise<void>((resolve) => target.platform.setTimer(waitMs, resolve));
+  }
   const result = await act();
+  await note(target, name, result);
+  return result;
+}
+
+/** Stores an action's result, or with null its beginning. Returns what it had instead, if it has begun before. */
+async function note<Result>(
+  { queue, platform }: FullTarget,
+  name: string,
+  result: Result | null,
+): Promise<Result | null | undefined> {
   try {
-    for (; ; stored = await read()) {
-      const value = JSON.stringify([...resultsIn(stored), [requestId, result]].slice(-KEPT_RESULTS));
-      const write = { name: LAST_RESULTS, ifVersion: stored?.version, version: requestId, value };
-      if (await queue.writeRecords([write], [])) return result;
+    for (;;) {
+      const [record] = (await queue.readRecords({ kind: "named", names: [LAST_ACTIONS] })).records;
+      const actions = new Map<string, Result | null>(JSON.parse(record?.value ?? "[]"));
+      if (result === null && actions.has(name)) return actions.get(name);
+      const value = JSON.stringify([...actions.set(name, result)].slice(-KEPT_ACTIONS));
+      const write = { name: LAST_ACTIONS, ifVersion: record?.version, version: platform.randomId(), value };
+      if (await queue.writeRecords([write], [])) return undefined;
     }
   } catch (error) {
-    // The jobs have changed, so the caller must get the result even if the broker has no room for it.
-    if (error instanceof BrokerError || error instanceof RangeError) return result;
+    // A delete must work, and return its result, even if the broker has no room for the record.
+    if (error instanceof BrokerError || error instanceof RangeError) return undefined;
     throw error;
   }
 }

@@ -81,6 +81,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       stale: options.refs,
     });
     expect(await app.post("delete", options)).toMatchObject({ deleted: 2 });
+    expect(await app.post("delete", { ...options, refs: app.refs })).toMatchObject({ deleted: 1 });
   });
 
   shared("missing or misplaced refs change nothing", async () => {

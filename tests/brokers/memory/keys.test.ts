@@ -28,10 +28,11 @@ test("a job that was ready for long does not bring along the next one of a key w
   expect(times.length).toBeGreaterThanOrEqual(19);
 });
 
-test("a cancel removes one job from the line of its key, also if others have the same id", async () => {
+test("a delete by ref removes one job from the line of its key, also if others have the same id", async () => {
   const { queue } = await start({ perKey: { ordered: true } });
   await put(queue, job("first", { key: "a" }), job("same", { key: "a" }), job("same", { key: "a" }));
-  expect(await queue.cancel!("same")).toBe("ready");
+  const { ref } = await queue.find!("same");
+  expect(await queue.changeRefs!("delete", [ref])).toEqual([ref]);
   const [first] = await take(queue);
   await settle(queue, [first!], ACK);
   expect(ids(await take(queue))).toEqual(["same"]);
