@@ -5,6 +5,7 @@
  */
 import * as v from "valibot";
 import { MAX_REFS } from "../broker.ts";
+import { placeOfRef } from "../job/refs.ts";
 import { Refusal } from "./request.ts";
 
 const REF_HELP = "the ref of a listed job";
@@ -16,11 +17,18 @@ export const REFS = v.pipe(v.array(REF, REFS_HELP), v.maxLength(MAX_REFS, REFS_H
 /** The most bytes of a request with refs. A ref can contain its job's id. */
 export const MAX_REFS_BYTES: number = MAX_REFS * 512;
 
-/** Refuses `refs` beside an option that selects jobs otherwise, and a `requestId` without `refs`. */
-export function assertRefsAlone(
-  refs: readonly string[] | undefined,
-  requestId: string | undefined,
-  others: Readonly<Record<string, unknown>>,
+/**
+ * Refuses `refs` of the wrong list or beside an option that selects jobs otherwise, and a `requestId` without `refs`.
+ *
+ * @param list says where the route's refs must come from.
+ */
+export function assertRefsFit(
+  list: "jobs" | "runs",
+  {
+    refs,
+    requestId,
+  }: { readonly refs?: readonly string[] | undefined; readonly requestId?: string | undefined },
+  others: Readonly<Record<string, unknown>> = {},
 ): void {
   // A caller whose refs are undefined by mistake would change all jobs.
   if (refs === undefined && requestId !== undefined)
@@ -28,4 +36,7 @@ export function assertRefsAlone(
   const other = Object.keys(others).find((name) => others[name] !== undefined);
   if (refs !== undefined && other !== undefined)
     throw new Refusal(400, "invalid-option", `Use refs or ${other}, not both`);
+  // Such a ref would count as stale, however often the caller lists its job again.
+  if (refs?.some((ref) => (placeOfRef(ref) !== undefined) !== (list === "runs")))
+    throw new Refusal(400, "invalid-option", `This route takes only the refs from a list of ${list}`);
 }

@@ -7,6 +7,7 @@ import { until } from "../support/until.ts";
 import { STORES, type Store } from "../support/workflow_stores.ts";
 
 const TOKEN = "a-token-for-this-test";
+const GONE_RUN = `run-${"0".repeat(22)}`;
 const NONE = { refused: [], stale: [], left: [] };
 const named = (options = {}) => queue<string>(`q${crypto.randomUUID()}`, options);
 const refsOf = (listed) => listed.map(({ ref }) => ref);
@@ -96,7 +97,9 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       ["clear", { states: ["failed"], refs }],
       ["redrive", { requestId: "without-refs" }],
       ["redrive", { refs, limit: 1 }],
-      ["runs/delete", { refs }],
+      ["runs/delete", { refs: [GONE_RUN] }],
+      ["runs/delete", { queue: "any", refs }],
+      ["delete", { refs: [GONE_RUN] }],
       ["jobs/same/delete?ref=", undefined],
     ])
       expect(await app.post(path, options)).toMatchObject({ code: "invalid-option" });
@@ -163,8 +166,17 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     const [paused, listed] = refsOf(await app.runs());
     await app.add("later");
     await app.jobs.pause(app.work, "paused");
-    const options = { queue: app.work.name, tag: "shop", state: "sleeping", refs: [paused, listed, "run-x"] };
-    expect(await app.post("runs/cancel", options)).toEqual({ ...NONE, changed: 1, stale: [paused, "run-x"] });
+    const options = {
+      queue: app.work.name,
+      tag: "shop",
+      state: "sleeping",
+      refs: [paused, listed, GONE_RUN],
+    };
+    expect(await app.post("runs/cancel", options)).toEqual({
+      ...NONE,
+      changed: 1,
+      stale: [paused, GONE_RUN],
+    });
     await app.drain();
     expect(app.events).toEqual(["refund listed"]);
   });

@@ -95,7 +95,7 @@ export function stopAllWork(filter: RunFilter): void {
           <p>
             This cancels <strong>all unfinished runs {filterText(filter)}</strong>
             {filter.queue && ` in ${filter.queue}`}, also those that are not listed yet, and their successors.
-            A worker undoes their finished steps.
+            A worker undoes their finished steps, but not while their queue or key is paused.
           </p>
           <p>
             {endsKey("cancel", filter) ? (
