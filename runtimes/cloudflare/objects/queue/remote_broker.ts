@@ -14,6 +14,7 @@ import type {
   BrokerQueue,
   Capability,
   ClaimRequest,
+  JobState,
   QueueSettings,
   Settlement,
 } from "../../../../src/broker.ts";
@@ -148,6 +149,8 @@ function objectQueue(
     settle: (settle) => remote.settle(settle.map(slim)),
     exchange: ({ settle, claim, ...others }) =>
       remote.exchange({ ...others, settle: settle.map(slim), claim: claim && sendable(claim) }),
+    // During a deploy, an object of the previous release would otherwise take only the id's first job.
+    cancel: (id) => call("cancel", [id, { all: true }]) as Promise<JobState | undefined>,
     watchJob: remoteWatchJob((args) => call("watchJob", args), connect),
   }));
 }
