@@ -6,6 +6,7 @@
 import { STAND_INS, type WithStandIns } from "../../kit/stand_ins.ts";
 import { BaseRedisBroker } from "../broker.ts";
 import { RedisConnection } from "../connection/connection.ts";
+import { KnownScripts } from "./known_scripts.ts";
 import { type RedisBrokerOptions, resolveRedisOptions } from "./options.ts";
 import { HttpClient, type HttpClientOptions } from "./transport.ts";
 
@@ -19,8 +20,9 @@ export class HttpBroker extends BaseRedisBroker {
     const resolved = resolveRedisOptions(options);
     const { url, token } = resolved;
     const { request, randomId } = (options as WithStandIns<RedisStandIns>)[STAND_INS] ?? {};
+    const scripts = new KnownScripts();
     const client = (timeoutMs: number, onRequest: () => void): HttpClient =>
-      new HttpClient({ Redis, url, token, tokenVariable, timeoutMs, onRequest, request });
+      new HttpClient({ Redis, url, token, tokenVariable, timeoutMs, scripts, onRequest, request });
     super(new RedisConnection(resolved, { client, randomId }));
   }
 }

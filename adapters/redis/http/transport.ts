@@ -20,6 +20,7 @@ import {
   unknownRefusal,
 } from "../connection/errors.ts";
 import type { RedisClient, WatchOptions } from "../connection/transport.ts";
+import type { KnownScripts } from "./known_scripts.ts";
 import { type HttpPool, poolOf } from "./pool.ts";
 import { subscribe } from "./subscriber.ts";
 
@@ -30,6 +31,8 @@ export interface HttpClientOptions {
   /** The variable that the token was read from, for the message if the server refuses it. */
   readonly tokenVariable?: string | undefined;
   readonly timeoutMs: number;
+  /** Shared by the clients of one broker. */
+  readonly scripts: KnownScripts;
   /** Called for each HTTP request. */
   readonly onRequest: () => void;
   /** Answers the commands in place of a server. */
@@ -93,7 +96,7 @@ export class HttpClient implements RedisClient {
   }
 
   /**
-   * Runs a Lua script. Sends its text only if Redis does not know its digest.
+   * Runs a Lua script. Sends its text only if Redis is unlikely to know its digest.
    *
    * @param verb the broker's verb, for the error.
    * @throws {BrokerError}
@@ -106,8 +109,11 @@ export class HttpClient implements RedisClient {
     this.#redis ??= plainRedis(this.#options.Redis, { request: (request) => this.#request(request) });
     const redis = this.#redis;
     const digest = digests.get(text) ?? (await computeDigest(text));
+    const { scripts } = this.#options;
+    if (!scripts.triesDigest(digest)) return await redis.eval(text, keys, args);
     return await redis.evalsha(digest, keys, args).catch((error: Error) => {
       if (!isUnknownScript(error.message)) throw error;
+      scripts.noteMissing();
       return redis.eval(text, keys, args);
     });
   }
@@ -158,9 +164,10 @@ export class HttpClient implements RedisClient {
       if (error === NO_PIPELINE) return [];
       throw new Error(error);
     };
-    const first = await this.#replyTo(verb, send(steps, true));
+    const first = await this.#replyTo(verb, send(steps, this.#options.scripts.triesDigest(digest)));
     if (first.length < steps.length) return undefined;
     const unrun = steps.filter((_, at) => isUnknownScript(first[at]?.error));
+    if (unrun.length > 0) this.#options.scripts.noteMissing();
     const second = unrun.length > 0 ? await this.#replyTo(verb, send(unrun, false)) : [];
     const replies = first.map((reply) => (isUnknownScript(reply.error) && second.shift()) || reply);
     const hasWorked = replies.some(({ result }) => Array.isArray(result) && result[0] === "ok");

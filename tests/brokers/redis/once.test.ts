@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { Redis } from "@upstash/redis";
+import { KnownScripts } from "../../../adapters/redis/http/known_scripts.ts";
 import { subscribe } from "../../../adapters/redis/http/subscriber.ts";
 import { HttpClient } from "../../../adapters/redis/http/transport.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
@@ -54,7 +55,14 @@ test("a redirect is refused, and nothing is sent to its target", async () => {
   try {
     const url = `http://127.0.0.1:${server.port}`;
     const queue = new RedisBroker({ url, token: "any" }).queue("once", SETTINGS);
-    const client = new HttpClient({ Redis, url, token: "any", timeoutMs: 5_000, onRequest: () => {} });
+    const client = new HttpClient({
+      Redis,
+      url,
+      token: "any",
+      timeoutMs: 5_000,
+      scripts: new KnownScripts(),
+      onRequest: () => {},
+    });
     const ignore = () => {};
     const watching = {
       channel: "wake",

@@ -63,6 +63,7 @@ const enqueueSecret = (queue: BrokerQueue) => queue.enqueue(leaseId(), [secretJo
 test("each verb is one request, plus one if the server has forgotten the script", async () => {
   const { broker, queue } = fresh();
   await queue.open();
+  await take(queue);
   for (const forgotten of [true, false, true, false]) {
     if (forgotten) await redis.server.command("SCRIPT", "FLUSH");
     const [atBroker, atServer] = [broker.requests, front.requests];
@@ -70,6 +71,17 @@ test("each verb is one request, plus one if the server has forgotten the script"
     const cost = forgotten ? 2 : 1;
     expect([broker.requests - atBroker, front.requests - atServer]).toEqual([cost, cost]);
   }
+});
+
+test("once the server has lacked a script, the next ones take no further request", async () => {
+  const { broker, queue } = fresh();
+  await redis.server.command("SCRIPT", "FLUSH");
+  await queue.open();
+  const before = broker.requests;
+  await queue.sizes();
+  await queue.peek("ready", 1);
+  await queue.find("a");
+  expect(broker.requests - before).toBe(3);
 });
 
 test("every verb works after SCRIPT FLUSH", async () => {

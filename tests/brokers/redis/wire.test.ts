@@ -4,6 +4,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { Redis as Library } from "@upstash/redis";
 import { Redis } from "@upstash/redis/cloudflare";
+import { KnownScripts } from "../../../adapters/redis/http/known_scripts.ts";
 import { HttpClient } from "../../../adapters/redis/http/transport.ts";
 
 interface Sent {
@@ -60,7 +61,14 @@ function upstash(url: string): Redis {
 }
 
 const own = (url: string) =>
-  new HttpClient({ Redis: Library, url, token: "secret", timeoutMs: 5_000, onRequest: () => {} });
+  new HttpClient({
+    Redis: Library,
+    url,
+    token: "secret",
+    timeoutMs: 5_000,
+    scripts: new KnownScripts(),
+    onRequest: () => {},
+  });
 
 test("a script, by its digest and then by its text", async () => {
   const theirs = await sentBy((url) => upstash(url).createScript(SCRIPT).exec(KEYS, ARGS));

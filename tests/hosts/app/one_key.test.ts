@@ -7,8 +7,8 @@ import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { Workerd } from "../../support/workerd.ts";
 
-const JOBS = sized(4_000, 100_000);
-const OF_KEY = 200;
+const JOBS = sized(20_000, 100_000);
+const OF_KEY = 4_000;
 
 describe.each(["objects", "redis"])("%s", (store) => {
   const stack = new AsyncDisposableStack();
