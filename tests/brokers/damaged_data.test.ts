@@ -125,7 +125,12 @@ describe("a record of Redis", () => {
     const states = fc.constantFrom<JobState>("ready", "delayed", "held", "dead");
     await fc.assert(
       fc.property(states, fc.array(fc.oneof(mangled, text), { maxLength: 4 }), (state, found) => {
-        for (const one of readPeeked(state, found)) expect(one.id).not.toBe("");
+        for (const one of readPeeked(
+          "q:",
+          state,
+          found.map((one) => [one, "1"]),
+        ))
+          expect(one.id).not.toBe("");
       }),
       tried(1_000),
     );

@@ -49,6 +49,17 @@ export const refCases: readonly ConformanceCase[] = [
     },
   },
   {
+    name: "refs: a lookup of a state finds a redriven job beside a delayed one with its id",
+    needs: ["full"],
+    async run({ queue }) {
+      await putDead(queue, "a", "redriven");
+      await put(queue, job("a", { ...KEPT, body: "delayed", delayMs: LONG_MS }));
+      await queue.changeRefs!("run", await refsIn(queue, "dead"));
+      same((await queue.find!("a", ["ready"]))?.body, "redriven", "the ready job");
+      same((await queue.find!("a", ["delayed"]))?.body, "delayed", "the delayed job");
+    },
+  },
+  {
     name: "refs: a text that is no ref of the queue names nothing",
     needs: ["full"],
     async run({ queue, open }) {

@@ -167,9 +167,10 @@ export class NatsRefs {
   async #run(api: JetStreamApi, jobs: readonly Decided[]): Promise<boolean[]> {
     const { queue, records } = this.#deps;
     const copies = await allEnded(
-      jobs.map(async ({ stored, entry, isPlain, isChanged }) => {
+      jobs.map(async ({ stored, entry, identity, isPlain }) => {
         if (isPlain) return readyCopy(queue.names, stored);
-        return isChanged && entry?.value.move === "ready"
+        // Also the move that a failed call has left open, or the later jobs would overtake that one.
+        return entry?.value.move === "ready" && isSameLocation(entry.value.message, identity.location)
           ? records.prepareCopy(api, entry, stored)
           : undefined;
       }),

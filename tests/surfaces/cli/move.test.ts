@@ -59,8 +59,8 @@ async function everything(queue: BrokerQueue): Promise<PeekedJob[]> {
   const lists = await Promise.all(
     (["ready", "delayed", "dead"] as const).map((state) => queue.peek!(state, 100)),
   );
-  // `cannotCancel` depends on how a job is stored, so a move can change it.
-  return lists.flat().map(({ cannotCancel: _, ...one }) => one);
+  // `ref` and `cannotCancel` depend on how a job is stored, so a move changes them.
+  return lists.flat().map(({ ref: _ref, cannotCancel: _, ...one }) => one);
 }
 
 const sqlite = (file: string) => new SqliteBroker({ database: bunSqlite({ file }) });

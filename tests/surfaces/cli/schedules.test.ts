@@ -30,7 +30,8 @@ beforeAll(async () => {
 
 test("shows schedules, changes them, and enqueues their jobs", async () => {
   const time = String.raw`\d{4}-\d\d-\d\dT\S+Z`;
-  const daily = (next: string) => String.raw`daily  0 3 \* \* \* Europe/Berlin  ${next} +never`;
+  const daily = (next: string, last = "never") =>
+    String.raw`daily  0 3 \* \* \* Europe/Berlin  ${next} +${last}`;
   const shown = await run("reports");
   const often = `often  every 7d +${time} +never`;
   expect(shown.out).toMatch(new RegExp(`^name   when +next +last\n${daily(time)}\n${often}\n$`));
@@ -46,9 +47,9 @@ test("shows schedules, changes them, and enqueues their jobs", async () => {
     },
   );
   expect((await run("reports", "resume", "daily")).out).toBe("Resumed daily\n");
-  expect((await run("reports")).out).toMatch(new RegExp(daily("soon")));
+  expect((await run("reports")).out).toMatch(new RegExp(daily("soon", time)));
   expect((await eddy(["drain"], { cwd: folder.path })).code).toBe(0);
-  expect((await run("reports")).out).toMatch(new RegExp(daily(time)));
+  expect((await run("reports")).out).toMatch(new RegExp(daily(time, time)));
 
   expect(JSON.parse((await run("reports", "remove", "often", "--json")).out)).toEqual({
     queue: "reports",

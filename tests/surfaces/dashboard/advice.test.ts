@@ -6,7 +6,7 @@ import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { accessibilityFaults, openPage, startBrowser } from "../../support/browser.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
-import { click, sees, textsOf } from "./reading.ts";
+import { click, offered, sees, textsOf } from "./reading.ts";
 
 setDefaultTimeout(240_000);
 
@@ -56,7 +56,7 @@ async function follow(page: Page, group: string): Promise<string[]> {
   await click(page, "Queues");
   await click(page, group);
   await page.waitForSelector(".head .actions button:not([aria-disabled=true])");
-  return (await textsOf(page, ".head .actions button:not([aria-disabled=true])")).map((text) => text.trim());
+  return await offered(page);
 }
 
 test("each piece of advice leads to finished work", async () => {
@@ -98,7 +98,7 @@ test("each piece of advice leads to finished work", async () => {
   expect(new Set(colours).size).toBe(3);
   await click(page, "orders");
   await sees(page, "cannot be resumed", ".actions");
-  expect(await textsOf(page, ".actions button")).toEqual([" Delete all"]);
+  expect(await offered(page)).toEqual(["Delete all"]);
   await click(page, "Drains");
   await sees(page, "of blocked runs");
 

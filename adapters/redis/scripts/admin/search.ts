@@ -223,9 +223,9 @@ local function search(has_cancelled)
       -- A signal treats delayed and ready jobs alike.
       local due = key == DELAYED and deed ~= 'signal' and tonumber(call('ZSCORE', key, record))
       local where = due and due > now() and 'delayed' or 'ready'
-      if not wants(where) then break end
       local job = {key = key, field = field, index = command == 'LRANGE' and index, record = record}
-      return act(where, job, record, due or nil)
+      -- Otherwise a ready job may have this id too, as after a redrive.
+      if wants(where) then return act(where, job, record, due or nil) end
     end
     -- A signal prefers an index to several requests, between which it could miss its job.
     if not is_read and (skip >= most_read or deed == 'signal' and most_read < math.huge) then
