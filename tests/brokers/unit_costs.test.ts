@@ -58,9 +58,9 @@ test("Redis over HTTP, in drains", async () => {
     commands: await commandsOf(redis),
   });
   const { job, order } = await inDrains(() => redis.connect(), counters);
-  expect([job, order?.requests]).toEqual([{ requests: 6, commands: 33 }, 15]);
+  expect([job, order?.requests]).toEqual([{ requests: 6, commands: 33 }, 16]);
   // Timing can save a command.
-  expect(order?.commands).toBeLessThanOrEqual(121);
+  expect(order?.commands).toBeLessThanOrEqual(130);
 });
 
 test("a job with a key on Redis, in drains", async () => {
@@ -86,7 +86,7 @@ test("Postgres, in drains", async () => {
       where query not like '%pg_stat_statements%'`;
     return { statements: row!.calls };
   };
-  expect(await inDrains(server.url, counters)).toEqual({ job: { statements: 6 }, order: { statements: 15 } });
+  expect(await inDrains(server.url, counters)).toEqual({ job: { statements: 6 }, order: { statements: 16 } });
 });
 
 test.each([

@@ -50,14 +50,14 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     });
     const jobs = createJobs({ broker: broker.broker, queues: [others], log() {} });
     await using _ = { [Symbol.asyncDispose]: () => jobs.close() };
-    await jobs.enqueueMany(others, Array(1_000).fill({ body: {} }));
-    while ((await jobs.counts(others)).delayed < 1_000) await jobs.drain();
+    await jobs.enqueueMany(others, Array(2_500).fill({ body: {} }));
+    while ((await jobs.counts(others)).delayed < 2_500) await jobs.drain();
     const results = [await app.call("retryNow", "others")];
     if (results[0].isIncomplete) results.push(await app.call("retryNow", "others"));
     expect(results.map(({ isIncomplete }) => isIncomplete)).toEqual(
       kind === "Redis" ? [true, undefined] : [undefined],
     );
-    expect(await jobs.counts(others)).toMatchObject({ ready: 1_000, delayed: 0 });
+    expect(await jobs.counts(others)).toMatchObject({ ready: 2_500, delayed: 0 });
     await expectWithinPlan();
     await jobs.clear(others, { state: "ready" });
   });
