@@ -122,7 +122,7 @@ async function cancelWhere(
       if (await changeFound(queue, "delete", first)) return first.state;
       continue;
     }
-    const listed = await unfinishedWhere(queue, id, isVisible);
+    const listed = await unfinishedBeside(queue, first, isVisible);
     const taken = await changeListed(queue, "delete", listed);
     if (taken.length === 0) continue;
     // The id is free now, and its next job can get the same time as a lone one. Others are older than that.
@@ -138,9 +138,14 @@ async function cancelWhere(
   }
 }
 
-/** Returns the oldest and the newest visible job of each unfinished state, newest first. */
-async function unfinishedWhere(queue: FullQueue, id: string, isVisible: IsVisible): Promise<PeekedJob[]> {
-  const found = new Map<string | undefined, PeekedJob>();
+/** Returns a job with the oldest and the newest visible ones of its id in each unfinished state, newest first. */
+async function unfinishedBeside(
+  queue: FullQueue,
+  first: PeekedJob,
+  isVisible: IsVisible,
+): Promise<PeekedJob[]> {
+  const { id } = first;
+  const found = new Map([[first.ref, first]]);
   for (const state of ROUND_OF_STATES) {
     const oldest = await queue.find(id, [state]);
     const newest = oldest && (await queue.find(id, [state], { newestFirst: true }));

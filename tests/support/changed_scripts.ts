@@ -6,6 +6,7 @@
 import { Redis } from "@upstash/redis";
 import { BaseRedisBroker } from "../../adapters/redis/broker.ts";
 import { RedisConnection } from "../../adapters/redis/connection/connection.ts";
+import { KnownScripts } from "../../adapters/redis/http/known_scripts.ts";
 import { resolveRedisOptions } from "../../adapters/redis/http/options.ts";
 import { HttpClient } from "../../adapters/redis/http/transport.ts";
 import type { Broker } from "../../src/broker.ts";
@@ -25,7 +26,7 @@ export function withChangedScripts({ gateway }: RedisFixture, change: (script: s
   }
   const { url, token } = gateway;
   const client = (timeoutMs: number, onRequest: () => void) =>
-    new Client({ Redis, url, token, timeoutMs, onRequest });
+    new Client({ Redis, url, token, timeoutMs, scripts: new KnownScripts(), onRequest });
   const options = resolveRedisOptions({ url, token, onWarning: () => {} });
   return new (class extends BaseRedisBroker {})(new RedisConnection(options, { client }));
 }
