@@ -1,7 +1,9 @@
 // needs: redis, postgres, nats
 /** The routes change exactly the jobs and runs that a caller has listed. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import { createJobs, PermanentError, queue } from "../../runtimes/app/mod.ts";
+import { wrapBroker } from "../core/schedules/station.ts";
 import { sharedTest } from "../support/shared_test.ts";
 import { until } from "../support/until.ts";
 import { STORES, type Store } from "../support/workflow_stores.ts";
@@ -20,8 +22,8 @@ describe.each(Object.keys(STORES))("%s", (name) => {
   });
   afterAll(() => store.stop());
 
-  function open(work) {
-    const jobs = createJobs({ broker: () => store.connect(), queues: [work], log() {} });
+  function open(work, connect = () => store.connect()) {
+    const jobs = createJobs({ broker: connect, queues: [work], log() {} });
     const routes = jobs.dashboard({ token: TOKEN });
     const send = async (method, path, options = undefined) => {
       const url = `http://localhost/v1/${path.replace(/^(?!runs)/, `queues/${work.name}/`)}`;
@@ -195,6 +197,23 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     expect(await app.post(`jobs/a/cancel?ref=${ref}`)).toMatchObject({ code: "stale-ref" });
     expect(await app.runs()).toMatchObject([{ state: "sleeping" }]);
   });
+
+  shared.each(["run-now", "cancel"])(
+    "%s names the ref of a run that is deleted meanwhile as stale",
+    async (verb) => {
+      await using app = await withRuns("a");
+      const { ref } = await app.get("jobs/a");
+      const around = async (method, call) => {
+        const reply = await call();
+        if (method === "findRefs") await app.jobs.delete(app.work, "a");
+        return reply;
+      };
+      await using slow = open(app.work, () =>
+        wrapBroker(store.connect(), (one) => wrapQueue(one, () => ({}), around)),
+      );
+      expect(await slow.post(`jobs/a/${verb}?ref=${ref}`)).toMatchObject({ code: "stale-ref" });
+    },
+  );
 
   shared("deleting a listed run that sleeps undoes it", async () => {
     await using app = await withRuns("a", "b");
