@@ -169,7 +169,9 @@ export function readDeliveries(columns: unknown, bodies: Uint8Array | null, leas
   return read.map(({ delivery }) => delivery);
 }
 
-/** A job keeps its place when a lease ends, so the ref has its attempts. A restored backup can repeat a place. */
+/**
+ * A job keeps its place when a lease ends, so the ref has its attempts. A restored backup can repeat a place.
+ */
 function refOf([place, , attempts, enqueuedAt, , , , , , , , state]: Fields): string | undefined {
   // A job that waits for its group has no row.
   return place === null || state === "done" ? undefined : `${place}-${state}-${attempts}-${enqueuedAt}`;

@@ -18,7 +18,8 @@ export const REFS = v.pipe(v.array(REF, REFS_HELP), v.maxLength(MAX_REFS, REFS_H
 export const MAX_REFS_BYTES: number = MAX_REFS * 512;
 
 /**
- * Refuses `refs` of the wrong list or beside an option that selects jobs otherwise, and a `requestId` without `refs`.
+ * Refuses `refs` of the wrong list or beside an option that selects jobs otherwise, and a `requestId` without
+ * `refs`.
  *
  * @param list says where the route's refs must come from.
  */

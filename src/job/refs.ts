@@ -1,6 +1,6 @@
 /**
- * Changes jobs that a list or a lookup has shown, and no others. A job's ref names it in one state. A run also
- * has a ref of its own, which names it until it is restarted.
+ * Changes jobs that a list or a lookup has shown, and no others. A job's ref names it in one state. A run
+ * also has a ref of its own, which names it until it is restarted.
  *
  * @module
  */

@@ -26,8 +26,8 @@ export type IsVisible = (job: Pick<Delivery, "headers" | "key">) => boolean;
 const ROUND_OF_STATES: readonly JobState[] = ["delayed", "ready", "held", "delayed"];
 
 /**
- * Returns a queue that treats a hidden job or group as unknown. A cancel and a `runNow` look their jobs up, and
- * change them by their refs.
+ * Returns a queue that treats a hidden job or group as unknown. A cancel and a `runNow` look their jobs up,
+ * and change them by their refs.
  */
 export function withVisibleJobs(broker: Broker, queue: BrokerQueue, isVisible: IsVisible): BrokerQueue {
   if (!isFullQueue(queue)) return queue;
@@ -72,7 +72,9 @@ export function withVisibleJobs(broker: Broker, queue: BrokerQueue, isVisible: I
   });
 }
 
-/** Like `find`, but passes over the jobs that are not wanted. A broker shows the oldest and newest of a state. */
+/**
+ * Like `find`, but passes over the jobs that are not wanted. A broker shows the oldest and newest of a state.
+ */
 async function findWhere(
   queue: FullQueue,
   id: string,
@@ -138,7 +140,9 @@ async function cancelWhere(
   }
 }
 
-/** Returns a job with the oldest and the newest visible ones of its id in each unfinished state, newest first. */
+/**
+ * Returns a job with the oldest and the newest visible ones of its id in each unfinished state, newest first.
+ */
 async function unfinishedBeside(
   queue: FullQueue,
   first: PeekedJob,

@@ -1,6 +1,6 @@
 /**
- * The part of the port that acts on listed jobs. An id means whichever jobs have it now. A ref names one stored
- * job in one state, and names nothing once that job has moved on. Full only.
+ * The part of the port that acts on listed jobs. An id means whichever jobs have it now. A ref names one
+ * stored job in one state, and names nothing once that job has moved on. Full only.
  *
  * @module
  */
@@ -14,7 +14,10 @@ export const MAX_REFS = 1_000;
  */
 export type RefAction = "delete" | "run";
 
-/** The methods for refs. They get distinct refs. Any text that names no job of this queue is stale, and no error. */
+/**
+ * The methods for refs. They get distinct refs. Any text that names no job of this queue is stale, and no
+ * error.
+ */
 export interface RefMethods<PeekedJob> {
   /**
    * Returns the jobs that these refs still name, in their order, as `find` would show them.
@@ -24,9 +27,9 @@ export interface RefMethods<PeekedJob> {
   findRefs(refs: readonly string[], withBodies: boolean): Promise<readonly PeekedJob[]>;
 
   /**
-   * Changes the jobs that these refs still name, and returns their refs in the given order. Each check and its
-   * write are one step, so only one of two simultaneous calls returns a job. Jobs that it runs become ready in
-   * the given order. Other jobs stay as they are, and keep their ids.
+   * Changes the jobs that these refs still name, and returns their refs in the given order. Each check and
+   * its write are one step, so only one of two simultaneous calls returns a job. Jobs that it runs become
+   * ready in the given order. Other jobs stay as they are, and keep their ids.
    *
    * A job may get a new ref when it gets its key's turn. So callers delete a key's jobs from last to first.
    */

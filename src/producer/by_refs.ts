@@ -26,7 +26,9 @@ import { redriveListed } from "./redrive.ts";
 
 /** A call begins no further step after this many milliseconds, before a proxy cuts its request. */
 const PAGE_MS = 5_000;
-/** The share of an invocation's requests that a call plans with. The rest is for opening and for surprises. */
+/**
+ * The share of an invocation's requests that a call plans with. The rest is for opening and for surprises.
+ */
 const SHARE_OF_REQUESTS = 0.6;
 const JOBS_PER_STEP = 100;
 const RUNS_PER_STEP = 4 * RUNS_AT_ONCE;

@@ -9,7 +9,9 @@ import { changeFound } from "../job/refs.ts";
 import { storedId } from "../names.ts";
 import { withItsRecords } from "../workflow/list/removal.ts";
 
-/** Deletes a job or a run in any state, with its values and its id's result. Returns false if there is none. */
+/**
+ * Deletes a job or a run in any state, with its values and its id's result. Returns false if there is none.
+ */
 export async function deleteJob(target: FullTarget, id: string): Promise<boolean> {
   const { queue } = target;
   for (;;) {

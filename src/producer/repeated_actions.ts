@@ -1,6 +1,6 @@
 /**
- * Gives a repeated action by refs its first result again. Otherwise the repeat after a lost response would find
- * only stale refs, and report that nothing was changed.
+ * Gives a repeated action by refs its first result again. Otherwise the repeat after a lost response would
+ * find only stale refs, and report that nothing was changed.
  *
  * @module
  */
@@ -8,7 +8,9 @@ import { BrokerError } from "../errors.ts";
 import type { FullTarget } from "../job/control_target.ts";
 import { hashOf } from "../util/hash.ts";
 
-/** The record with a queue's last actions, as pairs of a name and a result. The result is null until it ends. */
+/**
+ * The record with a queue's last actions, as pairs of a name and a result. The result is null until it ends.
+ */
 const LAST_ACTIONS = "last-actions";
 /** Several operators may act at once, and each may have to repeat a request. */
 const KEPT_ACTIONS = 5;
@@ -35,7 +37,9 @@ export async function onceFor<Result extends object>(
   return result;
 }
 
-/** Stores an action's result, or with null its beginning. Returns what it had instead, if it has begun before. */
+/**
+ * Stores an action's result, or with null its beginning. Returns what it had instead, if it has begun before.
+ */
 async function note<Result>(
   { queue, platform }: FullTarget,
   name: string,

@@ -102,8 +102,8 @@ export class UniqueIds {
   }
 
   /**
-   * Call when `add` has accepted the job of a repeated request. A slow first copy of that request could otherwise
-   * still cancel the job. Returns the job that it has yielded to, if that copy came first.
+   * Call when `add` has accepted the job of a repeated request. A slow first copy of that request could
+   * otherwise still cancel the job. Returns the job that it has yielded to, if that copy came first.
    */
   async confirm(api: JetStreamApi, job: Pick<JobRecord, "id" | "uid">): Promise<Holder | undefined> {
     const entry = await this.#queue.store.update<JobRecord>(api, jobRecordKey(job), (record) =>
@@ -241,7 +241,9 @@ function isWaiting({ state }: JobRecord): boolean {
   return state === "ready" || state === "delayed";
 }
 
-/** True if it is too late to refuse a job: it was accepted, or has begun although another key holds its id. */
+/**
+ * True if it is too late to refuse a job: it was accepted, or has begun although another key holds its id.
+ */
 function staysBeside(record: JobRecord, holder: Holder): boolean {
   return record.isAccepted === true || (record.holder !== undefined && isOtherKey(record.key, holder.key));
 }

@@ -194,7 +194,9 @@ export class NatsRefs {
     return record?.state === "cancelled" && isSameLocation(record.message, identity.location);
   }
 
-  /** Carries out the job's record. For a stale ref, this completes an earlier call that has failed halfway. */
+  /**
+   * Carries out the job's record. For a stale ref, this completes an earlier call that has failed halfway.
+   */
   async #finish(api: JetStreamApi, { entry, identity }: ListedJob): Promise<void> {
     const { records } = this.#deps;
     if (entry === undefined || !isTracked(entry.value)) return;

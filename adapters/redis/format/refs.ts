@@ -17,8 +17,8 @@ const HEAD = /^(?:\d+\|){3}[01]\|[012]\|[tbxTX]\|[!-{}~]+(?=\|)/;
 const REF = /^(ready|delayed|held|dead)-\w+-(\d*)-((?:\w+-){6}|$)(.*)$/;
 
 /**
- * Returns the ref of a stored job. A finished job and the pending job of a group have none. Nor has a malformed
- * record, until a claim has made it a dead letter.
+ * Returns the ref of a stored job. A finished job and the pending job of a group have none. Nor has a
+ * malformed record, until a claim has made it a dead letter.
  */
 export function refOf(prefix: string, state: JobState, at: string, record: string): string | undefined {
   const head = HEAD.exec(record)?.[0] ?? "";

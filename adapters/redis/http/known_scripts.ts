@@ -1,6 +1,6 @@
 /**
- * Guesses which scripts Redis has. After an upgrade or a restart it lacks them all, and trying each one's digest
- * first would use up the few requests of an invocation.
+ * Guesses which scripts Redis has. After an upgrade or a restart it lacks them all, and trying each one's
+ * digest first would use up the few requests of an invocation.
  */
 export class KnownScripts {
   readonly #sent = new Set<string>();

@@ -25,8 +25,8 @@ export function jobOfRef(
 }
 
 /**
- * Changes the jobs of the first refs, until a slice is full. Returns the number of refs that it has read, and the
- * changed jobs as they were. Call within a transaction.
+ * Changes the jobs of the first refs, until a slice is full. Returns the number of refs that it has read, and
+ * the changed jobs as they were. Call within a transaction.
  */
 export function changeRefs(
   tables: Tables,

@@ -128,7 +128,7 @@ export interface BulkPage extends BulkResult {
   readonly cursor?: string | undefined;
 }
 
-/** What a call by refs returns beside its counts. */
+/** The result of a call by refs, without its counts. */
 export interface RefResult {
   readonly refused: readonly BulkRefusal[];
   /** The refs that name nothing any more, because their jobs have moved on. */

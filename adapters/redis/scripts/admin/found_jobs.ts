@@ -1,5 +1,6 @@
 /**
- * The Lua code that signals, runs or cancels a job where it is stored. Needs `ARRIVALS`, `ENDED` and `GROUPS`.
+ * The Lua code that signals, runs or cancels a job where it is stored. Needs `ARRIVALS`, `ENDED` and
+ * `GROUPS`.
  *
  * A found job has its `record` and the `key` that holds it. In a list it also has an `index`, and perhaps a
  * `lease`. In a hash it has a `field`, and as a dead letter its first `line`.

@@ -82,8 +82,8 @@ end
  *
  * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
  * there; then, if the job was found, its state. For `find`, the job follows as `PEEK` returns it. In place of
- * that, `signal` returns its result, and the others the queues with messages. After a cancel, a 1 follows if a
- * further job needs another request.
+ * that, `signal` returns its result, and the others the queues with messages. After a cancel, a 1 follows if
+ * a further job needs another request.
  *
  * Long places have an index (see `ids/id_index.ts`). A full database has no room for one, and a search may
  * then take several requests. Workers move jobs meanwhile: from the delayed ones to the line of a key, to the

@@ -218,7 +218,9 @@ export function ownQuery({ ref, runRef }: Pick<Job, "ref" | "runRef">): { readon
 
 const polls = new Set<() => Promise<void>>();
 
-/** Polls everything on the page now, because something was changed. Resolves when the page has the replies. */
+/**
+ * Polls everything on the page now, because something was changed. Resolves when the page has the replies.
+ */
 export async function refresh(): Promise<void> {
   await Promise.all([...polls].map((poll) => poll()));
 }

@@ -13,7 +13,7 @@ export interface Listed {
   readonly ref?: string | undefined;
 }
 
-/** What an action has done so far. */
+/** An action's results so far. */
 export interface Tally {
   readonly changed: number;
   /** The runs that a delete has asked to cancel instead. */

@@ -13,18 +13,18 @@ import { ActionButton } from "./action_button.tsx";
 import { Modal, notify, openDialog, type Question } from "./dialog.tsx";
 import { JobLink, ShortList } from "./waits.tsx";
 
-/** What the person confirms. It does not change while the dialog is open. */
+/** The action that the person confirms. It does not change while the dialog is open. */
 export interface Plan extends Omit<Question, "run"> {
   /** The most jobs that it changes. Unset if the question names no number. */
   readonly total?: number | undefined;
-  /** What it changes, such as `failed job`. */
+  /** The noun for the things that it changes, such as `failed job`. */
   readonly noun: string;
-  /** What becomes of them, such as `deleted`. */
+  /** The word for their outcome, such as `deleted`. */
   readonly outcome: string;
   readonly step: Step;
   /** If set, this notice replaces the dialog when all went as confirmed. */
   notice?(changed: number): string;
-  /** What to do if the server says that work may be left. */
+  /** The advice to show if the server says that work may be left. */
   readonly ifIncomplete?: string;
 }
 
