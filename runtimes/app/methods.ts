@@ -36,6 +36,7 @@ import { type PausedKey, pausedKeys, pauseKey, resumeKey } from "../../src/job/p
 import { encodeSignal, type Signalled } from "../../src/job/waits/signal.ts";
 import { cancelJob } from "../../src/producer/cancel.ts";
 import { deleteJob } from "../../src/producer/delete.ts";
+import { type EraseQuery, eraseAll } from "../../src/producer/erase/whole.ts";
 import {
   type ClearOptions,
   countJobs,
@@ -448,6 +449,18 @@ export class Methods {
     const own = copy(options);
     return await this.#calls.write((producer) =>
       actOnAll(producer.singleJobs.targets, action, ownQuery, own),
+    );
+  }
+
+  /**
+   * Stops a key's work, lets its undos run, and removes all that is stored for it, in every queue. This cannot
+   * be undone. If anything may be left, `isIncomplete` is set, and `refused` names what was kept. Repeat the
+   * call then.
+   */
+  async erase(query: EraseQuery, options: BulkOptions = {}): Promise<BulkResult> {
+    const [ownQuery, own] = [copy(query), copy(options)];
+    return await this.#calls.write(({ singleJobs }) =>
+      eraseAll(() => singleJobs.everyTarget(this.#app.queues()), ownQuery, own),
     );
   }
 

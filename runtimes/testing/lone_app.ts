@@ -13,6 +13,7 @@ export function loneApp(producer: Producer, headers?: AppHeaders): App {
     produce: (work) => work(producer),
     headers,
     declared: (queue) => queue,
+    queues: () => [],
     withOwnQueues: (query) => query,
     owns: () => false,
     async changed() {},

@@ -37,6 +37,18 @@ export async function onceFor<Result extends object>(
   return result;
 }
 
+/** Deletes the results of the queue's last actions. */
+export async function forgetActions({ queue }: FullTarget): Promise<void> {
+  for (;;) {
+    const [record] = (await queue.readRecords({ kind: "named", names: [LAST_ACTIONS] })).records;
+    if (
+      !record ||
+      (await queue.writeRecords([{ ...record, ifVersion: record.version, value: undefined }], []))
+    )
+      return;
+  }
+}
+
 /**
  * Stores an action's result, or with null its beginning. Returns what it had instead, if it has begun before.
  */

@@ -15,7 +15,7 @@ export function searchFor(text: string): (job: Searched) => boolean {
 }
 
 /** Matches the ids that Eddy generates: a UUID, or the id of a job that a run has started. */
-const GENERATED_ID = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|run-[\da-z]{22}/gi;
+const GENERATED_ID = /[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|run-[\da-z]{22}(?:\.[\da-z]{11})*/gi;
 /** A shorter text occurs in generated ids by chance: "404" is in one of 100. */
 const MIN_ID_PART = 8;
 

@@ -6,6 +6,7 @@
 import type { Delivery, ExchangeReply, NewJob, Verdict } from "../broker.ts";
 import { SEED_HEADER, TAKEN_HEADER } from "../define/checked.ts";
 import { isSchedule } from "../define/schedule.ts";
+import { withoutMarks } from "../job/key_marks.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { readSaved } from "../job/saved.ts";
 import type { LogSink } from "../log.ts";
@@ -44,7 +45,8 @@ export function logDuplicates(
   for (const { delivery, verdict } of settlementsOf(request).toReversed()) {
     const dropped = (verdict.enqueue ?? []).filter(({ queue, job }) => {
       const seed = job.headers[SEED_HEADER];
-      const isEddys = isSchedule(delivery) || seed === job.id || (seed !== undefined && followsFailure);
+      const isEddys =
+        isSchedule(delivery) || seed === withoutMarks(job.id) || (seed !== undefined && followsFailure);
       return !isEddys && unnamed.get(`${queue}|${job.id}`)?.pop() !== undefined;
     });
     for (const [target, some] of Map.groupBy(dropped, (one) => one.queue)) {

@@ -11,6 +11,7 @@ import { hasPlainHandler } from "../define/handler_kinds.ts";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { assertAllFit, jobSize } from "../job/enqueue/new_jobs.ts";
 import { withHeader } from "../job/groups/headers.ts";
+import { marksForChildren } from "../job/key_marks.ts";
 import { withEntry } from "../job/list/entries.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { assertNotOwnId } from "../job/running/own_id.ts";
@@ -71,14 +72,11 @@ export class RunOutbox {
     if (queue.schema !== undefined) await assertAllFit(queue, [job]);
   }
 
-  /** Returns the job's id, which is `seed` unless the function has chosen one. */
+  /** Returns the job's id, which begins with `seed` unless the function has chosen one. */
   add({ kind }: Call, planned: OutboxJob, seed: string, generation: string): string {
     const { queue } = planned;
-    const job = withHeader(
-      planned.job.dedupe ? planned.job : { ...planned.job, id: seed },
-      SEED_HEADER,
-      seed,
-    );
+    const id = kind === "child" ? seed + marksForChildren(this.#delivery) : seed;
+    const job = withHeader(planned.job.dedupe ? planned.job : { ...planned.job, id }, SEED_HEADER, seed);
     const parent = `${this.#context.queue.name}|${this.#delivery.id}`;
     const { name, dedupeWindowMs } = queue;
     const child = withHeader(withHeader(job, PARENT_HEADER, parent), CHILD_HEADER, generation);

@@ -9,8 +9,8 @@ const OCCURRENCE = /@\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 const GENERATED: readonly RegExp[] = [
   // A random id. The later jobs of a batch add their number.
   /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}(\.\d+)?$/,
-  // A job that a run has enqueued.
-  /^run-[a-z\d]{22}$/,
+  // A job that a run has enqueued. A child adds marks for the keys above it.
+  /^run-[a-z\d]{22}(\.[a-z\d]{11})*$/,
   // A job that the dashboard has enqueued again.
   /^again-\d+$/,
   // Another program's message without an id.

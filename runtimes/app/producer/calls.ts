@@ -36,6 +36,8 @@ export interface App {
   assertMayChange(): void;
   /** True if the queue is in the app's `queues`, so that its name is no mistake. */
   owns(queue: QueueName): boolean;
+  /** Returns the queues that the app has handlers for. */
+  queues(): readonly QueueName[];
   /** Gives the app's queues to a query that names none. */
   withOwnQueues<Query extends RunQuery>(query: Query, action?: BulkAction): Query;
   /** The key of `jobs.for(key)`. */

@@ -35,7 +35,8 @@ export interface Blocker {
 
 /** Keeps the jobs of a key, a tag or a parent from starting. See `holds.ts`. */
 export interface Hold {
-  readonly of: `${"key" | "tag" | "parent"} ${string}`;
+  /** The hold of an erase keeps no job from starting, and only stores its progress. */
+  readonly of: `${"key" | "tag" | "parent" | "erase"} ${string}`;
   readonly until: number;
   /** Names the caller that will release it. */
   readonly by?: string | undefined;

@@ -7,6 +7,7 @@ import type { Delivery, FollowUp } from "../../broker.ts";
 import { SEED_HEADER, UNIQUE_HEADER } from "../../define/checked.ts";
 import { InvalidOptionError } from "../../errors.ts";
 import { shownId } from "../../names.ts";
+import { withoutMarks } from "../key_marks.ts";
 import type { JobContext } from "./job_context.ts";
 
 /** A generated id makes no duplicates. Only its form shows that, because a delivery does not say. */
@@ -19,7 +20,7 @@ export function assertNotOwnId(
   { queue, job }: Pick<FollowUp, "queue" | "job">,
 ): void {
   if (queue !== own.name || job.id !== id || job.unique !== undefined || UNIQUE_HEADER in headers) return;
-  if (MAY_BE_GENERATED.test(id) || headers[SEED_HEADER] === id) return;
+  if (MAY_BE_GENERATED.test(id) || headers[SEED_HEADER] === withoutMarks(id)) return;
   // A run keeps its id for as long as its record is kept.
   if (!isWorkflow && options.settings.dedupeWindowMs === 0) return;
   const other = isWorkflow ? "call run.continue" : "set the queue's dedupeWindow to 0";

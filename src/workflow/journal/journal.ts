@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import type { NotUndone } from "../../define/failed_job.ts";
+import { withoutMarks } from "../../job/key_marks.ts";
 import type { CallEntry, CallOutcome, Halt, JournalEntry, ParsedBody } from "../../job/saved_run.ts";
 
 /** A call with all that the journal says about it. */
@@ -80,7 +82,7 @@ export class Journal {
   /** The names of the signals whose messages it has received, oldest first. A `rewind` removes none. */
   readonly received = new Set<string>();
   /** The ids of all its children. A `rewind` removes none. */
-  readonly childIds = new Set<string>();
+  readonly childSeeds = new Set<string>();
   /** Why each call's work may remain, by its number. A `resume` forgets attempts, but not this. */
   readonly #remains = new Map<number, NotUndone["reason"] | "undone">();
   /** The next two come from earlier journals, or from before a restart. See `Inheritance`. */
@@ -323,7 +325,7 @@ export class Journal {
     call.isStarted = true;
     call.id = entry.id;
     call.startVersion = entry.version;
-    if (entry.id !== undefined) this.childIds.add(entry.id);
+    if (entry.id !== undefined) this.childSeeds.add(withoutMarks(entry.id));
     else if (call.hasUndo) this.unsure.add(call);
   }
 

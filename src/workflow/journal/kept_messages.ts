@@ -11,6 +11,8 @@ import type { Write } from "../../job/pages.ts";
 import { hashOf } from "../../util/hash.ts";
 
 export const KEPT_PREFIX = "inbox:";
+/** The range of the records' names. A semicolon sorts right after a colon. */
+export const KEPT_MESSAGES = { after: KEPT_PREFIX, before: "inbox;" } as const;
 
 export interface KeptMessage {
   readonly signal: Signal;
@@ -66,17 +68,32 @@ function timeLeftMs(messages: readonly KeptMessage[], now: number): number {
   return Math.ceil(Math.max(now, ...messages.map(({ until }) => until)) - now);
 }
 
+interface KeptWrite {
+  /** Unix milliseconds. */
+  readonly now: number;
+  /** The record's next version. */
+  readonly version: string;
+}
+
 /** Replaces a run's messages by those that `change` returns. Returns false if another writer came first. */
 export async function changeKept(
   queue: FullQueue,
   id: string,
-  { now, version }: { readonly now: number; readonly version: string },
+  write: KeptWrite,
   change: (messages: readonly KeptMessage[]) => readonly KeptMessage[],
 ): Promise<boolean> {
-  const { name, version: ifVersion, ...old } = await readKept((query) => queue.readRecords(query), id, now);
+  const old = await readKept((query) => queue.readRecords(query), id, write.now);
   const messages = change(old.messages);
-  if (messages.length === old.messages.length) return true;
-  const dueInMs = timeLeftMs(messages, now);
-  const value = JSON.stringify({ id, messages } satisfies KeptMessages);
-  return queue.writeRecords([{ name, ifVersion, version, value, dueInMs }], []);
+  return messages.length === old.messages.length || writeKept(queue, old, { id, messages }, write);
+}
+
+/** Replaces a record that was read. Returns false if another writer came first. */
+export function writeKept(
+  queue: FullQueue,
+  { name, version: ifVersion }: { readonly name: string; readonly version?: string | undefined },
+  kept: KeptMessages,
+  { now, version }: KeptWrite,
+): Promise<boolean> {
+  const dueInMs = timeLeftMs(kept.messages, now);
+  return queue.writeRecords([{ name, ifVersion, version, value: JSON.stringify(kept), dueInMs }], []);
 }
