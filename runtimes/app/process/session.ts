@@ -6,7 +6,7 @@
 import type { Broker } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { EnqueueError, isEddyError } from "../../../src/errors.ts";
-import { historyOf } from "../../../src/http/history/in_memory.ts";
+import { WorkerHistory, type WorkerWithHistory } from "../../../src/http/history/in_memory.ts";
 import type { DrainFunction } from "../../../src/partitions/drains.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { Producer } from "../../../src/producer/producer.ts";
@@ -119,9 +119,9 @@ export class Session {
     const starting = Promise.all(replaced).then(() => launchWorker(definition, this.ports));
     for (const name of names) workers.set(name, starting);
     this.#starting = starting;
-    const running = await starting;
+    const worker = await starting;
     // The API is created at its first request, which may come hours later.
-    historyOf({ worker: running, ...this.ports });
+    const running: WorkerWithHistory = { ...worker, history: new WorkerHistory({ worker, ...this.ports }) };
     this.running = running;
     this.failed = undefined;
     void Promise.allSettled([running.done]).then(([{ status }]) => {

@@ -107,13 +107,9 @@ interface WorkerHistoryOptions {
   readonly platform: Platform;
 }
 
-const histories = new WeakMap<RunningWorker, WorkerHistory>();
-
-/** Returns a worker's history, which begins with the first call. So call it when the worker starts. */
-export function historyOf(options: WorkerHistoryOptions): WorkerHistory {
-  const history = histories.get(options.worker) ?? new WorkerHistory(options);
-  histories.set(options.worker, history);
-  return history;
+/** A worker whose history may have begun before its app was created. */
+export interface WorkerWithHistory extends RunningWorker {
+  readonly history?: WorkerHistory;
 }
 
 /**
