@@ -48,13 +48,15 @@ export function rootCause(thrown: unknown): string | undefined {
 
 /**
  * Returns `email: Invalid input` for an error whose message is indented JSON, as Zod's is. The first line of
- * that is only a bracket. The JSON may be cut, so it is not parsed.
+ * that ends in a bracket. A stored message may be cut anywhere, so only the first of each field is parsed.
  */
 function messageInJson(error: unknown): string | undefined {
   try {
     const text = (error as Link).message;
-    const [, message] = /^[^\n]*[[{]\n.*?"message": ("(?:[^"\\]|\\.)*")/s.exec(text) ?? [];
-    const [, path = "[]"] = /"path": (\[[^[\]]*\])/.exec(text) ?? [];
+    if (!/^.*[[{]\n/.test(text)) return undefined;
+    // Each field has a line of its own, so a text ends at the line's last quote.
+    const message = /"message": (".*")/.exec(text)?.[1];
+    const path = /"path": (\[[^[\]]*\])/.exec(text)?.[1] ?? "[]";
     return message && [JSON.parse(path).join("."), JSON.parse(message)].filter(Boolean).join(": ");
   } catch {
     // Handlers can throw anything.

@@ -66,6 +66,18 @@ test.each([
   expect(runs.map(({ id }) => id)).toEqual(["no-email"]);
 });
 
+test("a run names Zod's first issue, even if the stored error ends within that issue", async () => {
+  const fields = Object.fromEntries([..."abcdefghij"].map((name) => [name, z.literal("x")]));
+  const either = z.union([z.object(fields), z.null()]);
+  const orders = queue("orders").workflow((run) => run.step("parse", () => either.parse(run.body)), {
+    maxAttempts: 1,
+  });
+  await using app = apiApp({ queues: [orders] });
+  await app.jobs.enqueue(orders, {});
+  await app.drain();
+  expect((await app.get("runs")).runs).toMatchObject([{ error: 'a: Invalid input: expected "x"' }]);
+});
+
 test("the problems include dead letters behind 200 of another error", async () => {
   await using app = apiApp({ queues: [hooks] });
   await app.jobs.enqueueMany(hooks, Array(100).fill({ body: "No address" }));
