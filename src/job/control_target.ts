@@ -15,7 +15,7 @@ export interface ControlTarget {
    * marked.
    */
   readonly isWorkflow: boolean | undefined;
-  /** Called with the job that a lookup has found. It throws to refuse the change. */
+  /** Set by a caller who has listed the job. Gets the job that a lookup finds, and throws to refuse it. */
   readonly assertMeant?: ((job: PeekedJob) => void) | undefined;
 }
 
@@ -26,4 +26,9 @@ export interface FullTarget extends ControlTarget {
 
 export function isFullTarget(target: ControlTarget): target is FullTarget {
   return isFullQueue(target.queue);
+}
+
+/** True if the caller means the one job that it has listed, and not whichever job has that id now. */
+export function callerHasListed({ assertMeant }: ControlTarget): boolean {
+  return assertMeant !== undefined;
 }
