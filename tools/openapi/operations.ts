@@ -14,6 +14,7 @@ import { JOB_HEADERS } from "../../src/http/request.ts";
 import { BATCH_OPTIONS } from "../../src/http/routes/batch.ts";
 import { DOCTOR_OPTIONS } from "../../src/http/routes/doctor.ts";
 import { DRAIN_OPTIONS } from "../../src/http/routes/drain.ts";
+import { ERASE_OPTIONS } from "../../src/http/routes/erase.ts";
 import { EVENTS_PARAMETERS } from "../../src/http/routes/events.ts";
 import { GROUPS_PARAMETERS } from "../../src/http/routes/groups.ts";
 import { HISTORY_PARAMETERS } from "../../src/http/routes/history.ts";
@@ -261,6 +262,16 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
       },
     ]),
   ),
+  "POST /v1/erase": {
+    id: "eraseKey",
+    tag: "Jobs",
+    summary: "Erases one page of all that Eddy stores for a key, in every queue",
+    description:
+      "Repeat it while it returns a `cursor`. If any page has `isIncomplete`, begin again later without a cursor.",
+    options: ERASE_OPTIONS,
+    responses: { 200: response.ERASED },
+    errors: ["not-supported"],
+  },
   "POST /v1/queues/{queue}/jobs/{id}/delete": {
     id: "deleteJob",
     tag: "Jobs",

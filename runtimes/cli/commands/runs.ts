@@ -8,8 +8,9 @@ import type { BulkAction, RunFilter } from "../../../src/job/list/types.ts";
 import { ACTS_ON } from "../../../src/job/list/types.ts";
 import { CURSOR } from "../../../src/workflow/list/list.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
+import { confirmingWords } from "../input/confirming_words.ts";
 import { checkFlag, type Flags, type FlagValues, UsageError } from "../input/flags.ts";
-import { shellWord, shownMoment } from "../output/printable.ts";
+import { shellWord } from "../output/printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import { act, countRuns, printPlan } from "../runs/action.ts";
 import { FILTER_FLAGS, isRelative, readFilter } from "../runs/filter.ts";
@@ -97,24 +98,4 @@ function checkAction(
         "Leave out --yes to get such a command",
     );
   }
-}
-
-/**
- * Returns the given arguments with fixed times and --yes. A broker's password is replaced by a placeholder.
- */
-export function confirmingWords(
-  queues: readonly string[],
-  flags: Given,
-  { since, until }: RunFilter,
-): string[] {
-  const time = (at: number | undefined) => (at === undefined ? undefined : shownMoment(at));
-  const broker = flags.broker?.replace(/(?<=\/\/[^:/]*:).*(?=@)|(?<=password=)[^&]*/gi, "PASSWORD");
-  const fixed = { ...flags, broker, since: time(since), until: time(until), yes: true };
-  const words = Object.entries(fixed).flatMap(([name, given]) =>
-    [given].flat().flatMap((value) => {
-      if (typeof value !== "string") return value === true ? [`--${name}`] : [];
-      return value.startsWith("-") ? [`--${name}=${value}`] : [`--${name}`, value];
-    }),
-  );
-  return queues.some((name) => name.startsWith("-")) ? [...words, "--", ...queues] : [...queues, ...words];
 }

@@ -11,6 +11,7 @@ import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { storedReport } from "../../../src/http/history/stored.ts";
 import { QueueRegistry } from "../../../src/http/registry.ts";
 import { Refusal } from "../../../src/http/request.ts";
+import { eraseRoute } from "../../../src/http/routes/erase.ts";
 import { groupRoutes } from "../../../src/http/routes/groups.ts";
 import { jobRoutes } from "../../../src/http/routes/jobs.ts";
 import { queueRoutes } from "../../../src/http/routes/queues.ts";
@@ -48,6 +49,7 @@ export function ownApi(options: OwnApiOptions): CallApi {
     })
     .route("/", jobRoutes({ registry, producer }))
     .route("/", runRoutes(registry))
+    .route("/", eraseRoute({ registry, producer, coversUndeclared: true }))
     .route("/", signalRoutes({ registry, producer, maxBodyBytes: Number.POSITIVE_INFINITY }))
     .route("/", groupRoutes(registry))
     .route("/", scheduleRoutes({ registry, broker, platform }))

@@ -30,6 +30,7 @@ export interface QueueClient {
     query: Omit<RunQuery, "queue"> & { readonly queue: AnyQueue },
     options?: BulkOptions,
   ): Promise<BulkResult>;
+  erase(filter: { readonly key: string }, options?: BulkOptions): Promise<BulkResult>;
   redrive(queue: AnyQueue, options?: RedriveOptions): Promise<Omit<Redriven, "absent">>;
   clear(queue: AnyQueue, options: ClearOptions): Promise<number>;
   pauseQueue(queue: AnyQueue, options?: { readonly for?: Duration }): Promise<void>;
@@ -55,25 +56,31 @@ export function queueClient(ask: Ask, pathOf: (queue: AnyQueue) => string): Queu
       action === "trigger" ? "id" : "schedule",
       body,
     ).catch((error) => (error.code === "unknown-schedule" ? undefined : Promise.reject(error)));
+  const inPages = async (path: string, filter: object, options: BulkOptions = {}): Promise<BulkResult> => {
+    const query = exact(filter);
+    let { onProgress, cursor } = options;
+    let all: BulkResult = { changed: 0, refused: [] };
+    do {
+      const page: BulkPage = await ask<BulkPage>(path, "changed", { ...query, cursor });
+      const { changed, refused, cursor: next, ...rest } = page;
+      all = { ...all, ...rest, changed: all.changed + changed, refused: [...all.refused, ...refused] };
+      cursor = next;
+      onProgress?.({ ...all, cursor });
+    } while (cursor);
+    return all;
+  };
   return {
     counts: (queue) => field(queue, "counts", "counts"),
     async peek(queue, { state, limit = 50, cursor = "", ...rest }) {
       const query = new URLSearchParams({ ...exact(rest), limit: `${limit}`, cursor, bodies: "true" });
       return ask(`${pathOf(queue)}/${stateOf(state)}?${query}`, "jobs");
     },
-    async bulk(action, filter, { onProgress, cursor } = {}) {
+    async bulk(action, filter, options) {
       const { queue } = filter;
-      const query = exact(typeof queue === "object" ? { ...filter, queue: queue?.name } : filter);
-      let all: BulkResult = { changed: 0, refused: [] };
-      do {
-        const page: BulkPage = await ask<BulkPage>(`/v1/runs/${action}`, "changed", { ...query, cursor });
-        const { changed, refused, cursor: next, ...rest } = page;
-        all = { ...all, ...rest, changed: all.changed + changed, refused: [...all.refused, ...refused] };
-        cursor = next;
-        onProgress?.({ ...all, cursor });
-      } while (cursor);
-      return all;
+      const query = typeof queue === "object" ? { ...filter, queue: queue?.name } : filter;
+      return inPages(`/v1/runs/${action}`, query, options);
     },
+    erase: (filter, options) => inPages("/v1/erase", filter, options),
     redrive: async (queue, options = {}) => ask(`${pathOf(queue)}/redrive`, "redriven", exact(options)),
     clear: (queue, { state, ...rest }) =>
       field(queue, "clear", "cleared", { ...rest, states: [state].flat().map(stateOf) }),

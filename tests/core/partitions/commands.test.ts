@@ -97,6 +97,24 @@ describe("with the worker's file", () => {
     expect(existsSync(at.file("eddy.sqlite"))).toBe(false);
   });
 
+  test("erase takes a key's jobs in every partition", async () => {
+    await using at = await filled();
+    for (const name of ["a", "b"]) await at.run("enqueue", "mails", "4", "--key=moved", "--partition", name);
+    const erased = { key: "moved", changed: 1, refused: [] };
+    expect(await at.json("erase", "--key=moved", "--yes")).toEqual({ a: erased, b: erased });
+    expect(await at.json("peek", "mails", "--bodies")).toMatchObject({
+      a: [{ body: "1" }],
+      b: [{ body: "2" }, { body: "3" }],
+    });
+    await using worker = at.start("worker", "--http=0");
+    const url = `--url=${await urlOf(worker)}`;
+    await at.run("enqueue", "mails", "5", "--key=acme", "--partition=b", "--delay=1d", url);
+    expect(await at.json("erase", "--key=acme", "--yes", url)).toMatchObject({
+      a: { changed: 0 },
+      b: { changed: 1 },
+    });
+  });
+
   test("a command that adds or names something needs a partition", async () => {
     await using at = await filled();
     for (const args of [

@@ -1,6 +1,6 @@
 /** Finds runs and acts on them with `runs`, through a broker and through the API. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { confirmingWords } from "../../../runtimes/cli/commands/runs.ts";
+import { confirmingWords } from "../../../runtimes/cli/input/confirming_words.ts";
 import { shellWord } from "../../../runtimes/cli/output/printable.ts";
 import { readFilter } from "../../../runtimes/cli/runs/filter.ts";
 import type { ListedRun } from "../../../src/job/list/types.ts";

@@ -65,6 +65,16 @@ describe.each(["process", "workerd"] as const)("%s", (kind) => {
     expect(await fails("job", "mails", id)).toContain(`"${id}"`);
   });
 
+  test("erase removes a key's jobs in all queues, and no others", async () => {
+    await ok("enqueue", "reports", "null", "--id=of-gone", "--key=gone", "--delay=1d");
+    await ok("enqueue", "clicks", "null", "--id=of-gone", "--key=gone");
+    await ok("enqueue", "reports", "null", "--id=of-other", "--key=other", "--delay=1d");
+    await shows(/waiting/, "job", "clicks", "of-gone");
+    expect(await ok("erase", "--key=gone", "--yes")).toBe("Erased 2 items, 0 kept\n");
+    for (const queue of ["reports", "clicks"]) await fails("job", queue, "of-gone");
+    expect(await ok("cancel", "reports", "of-other")).toContain("Cancelled");
+  });
+
   test("enqueue skips the bodies that the API's schema refuses", async () => {
     expect(await ok("pause", "mails", "--for=1h")).toBe("Paused mails for 1h\n");
     const input = '{"to":"a"}\n{"to":1}\nnope\n{"to":"b"}\n{}\n';

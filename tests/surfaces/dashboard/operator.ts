@@ -41,8 +41,12 @@ export async function operate(browser: Browser, kind: string, options = {}) {
   );
   const runs = queue("runs").workflow(
     async (run) => {
-      const { name, signals = [], sleeps = [] } = run.body;
-      await run.step("charge", () => {}, { undo: () => void effects.push(`refund ${name}`) });
+      const { name, signals = [], sleeps = [], undoError } = run.body;
+      const undo = () => {
+        if (undoError && !service.isFixed) throw new PermanentError(undoError);
+        effects.push(`refund ${name}`);
+      };
+      await run.step("charge", () => {}, { undo });
       for (const signal of signals) await run.waitFor(signal);
       for (const sleep of sleeps) await run.sleep(sleep, "3d");
       await run.step("end", () => void effects.push(name));

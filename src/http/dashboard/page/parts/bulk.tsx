@@ -4,7 +4,15 @@
  * @module
  */
 import type { JSX } from "preact";
-import { ACTS_ON, isStop, type ListedRun, type RunFilter, refuses } from "../../../../job/list/types.ts";
+import {
+  ACTS_ON,
+  endsKey,
+  isStop,
+  type ListedRun,
+  type RunFilter,
+  refuses,
+} from "../../../../job/list/types.ts";
+import { eraseKey } from "../actions/erase.tsx";
 import { retryNow } from "../actions/many_jobs.tsx";
 import { changeRuns, RUN_ACTIONS, type RunAction, stopAllWork } from "../actions/many_runs.tsx";
 import { capital, visible } from "../format.ts";
@@ -24,11 +32,17 @@ export function BulkActions({ filter, runs }: BulkActionsProps): JSX.Element {
   const applies = (action: RunAction): boolean =>
     runs?.some((run) => ACTS_ON[action].includes(run.state) && !refuses(action, run)) ??
     (!state || ACTS_ON[action].includes(state));
+  const erasable = endsKey("cancel", filter) ? filter.key : undefined;
   return (
     <div class="actions">
       {isStop("cancel", filter) && (
         <ActionButton icon="alert" class="stops" onClick={() => stopAllWork(filter)}>
           <span>Stop all work of {visible(filter.key ?? filter.tag ?? "")}</span>
+        </ActionButton>
+      )}
+      {erasable !== undefined && (
+        <ActionButton icon="remove" class="stops" onClick={() => eraseKey(erasable)}>
+          <span>Erase {visible(erasable)}</span>
         </ActionButton>
       )}
       {(Object.keys(RUN_ACTIONS) as RunAction[]).map((action) => (

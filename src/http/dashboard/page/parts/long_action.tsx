@@ -21,11 +21,15 @@ export interface Plan extends Omit<Question, "run"> {
   readonly noun: string;
   /** The word for their outcome, such as `deleted`. */
   readonly outcome: string;
+  /** The word for those that it has refused. Default `refused`. */
+  readonly refusedOutcome?: string;
   readonly step: Step;
   /** If set, this notice replaces the dialog when all went as confirmed. */
   notice?(changed: number): string;
   /** The advice to show if the server says that work may be left. */
   readonly ifIncomplete?: string;
+  /** If set, a button with this text then repeats the action. `step` must begin again after its end. */
+  readonly repeatVerb?: string;
 }
 
 interface Planning {
@@ -68,7 +72,9 @@ function LongAction({ planner, queues, close }: LongActionProps): JSX.Element {
   }, []);
 
   async function carryOut(plan: Plan): Promise<void> {
-    let sum = tally;
+    // A repeat names again what is still left.
+    let sum = tally.isDone ? { ...NOTHING, changed: tally.changed, isUnsure: tally.isUnsure } : tally;
+    setTally(sum);
     let hasFailed = false;
     wantsStop.current = false;
     setPhase("acting");
@@ -87,7 +93,8 @@ function LongAction({ planner, queues, close }: LongActionProps): JSX.Element {
       notify(plan.notice(sum.changed));
       close();
     } else if (closing.signal.aborted) {
-      notify(`${resultOf(plan, sum)}. ${hasFailed ? UNCOUNTED : sum.isDone ? "" : "It has stopped."}`);
+      const left = sum.isDone ? sum.isIncomplete && plan.ifIncomplete : "It has stopped.";
+      notify(`${resultOf(plan, sum)}. ${hasFailed ? UNCOUNTED : left || ""}`);
     } else setPhase(sum.isDone ? "ended" : "stopped");
   }
 
@@ -96,6 +103,7 @@ function LongAction({ planner, queues, close }: LongActionProps): JSX.Element {
     setPhase("stopping");
   };
   const isActing = phase === "acting" || phase === "stopping";
+  const repeatVerb = phase === "ended" && tally.isIncomplete ? plan?.repeatVerb : undefined;
   const title = plan === undefined ? counting : phase === "asking" ? plan.title : resultOf(plan, tally);
   return (
     <Modal title={title} close={close}>
@@ -118,10 +126,10 @@ function LongAction({ planner, queues, close }: LongActionProps): JSX.Element {
         {plan !== undefined && plan.total !== 0 && (
           <ActionButton
             class={plan.isDangerous ? "danger" : "primary"}
-            applies={phase !== "ended"}
+            applies={phase !== "ended" || repeatVerb !== undefined}
             onClick={() => whileBusy(() => carryOut(plan))}
           >
-            {phase === "stopped" ? "Continue" : plan.verb}
+            {phase === "stopped" ? "Continue" : (repeatVerb ?? plan.verb)}
           </ActionButton>
         )}
       </footer>
@@ -160,7 +168,7 @@ function Leftovers({ plan, tally }: { readonly plan: Plan; readonly tally: Tally
           {plan.ifIncomplete}
         </p>
       )}
-      <Named title="refused" jobs={refused} />
+      <Named title={plan.refusedOutcome ?? "refused"} jobs={refused} />
       <Named title="had moved on" jobs={stale}>
         <p>
           They had changed or left since they were listed, so they were skipped.
