@@ -28,6 +28,8 @@ export interface ScheduleMethods
 
 export interface ManagingSchedules extends WorkerSchedules {
   manage(ports: Ports): ScheduleMethods;
+  /** Returns a queue's schedules as the code declares them. */
+  declaredFor(queue: string): readonly Schedule[];
   /** Returns the schedules of an app that was loaded at this time, in Unix milliseconds. */
   loadedAt(now: number): WorkerSchedules;
   /** Checks and stores a schedule that came as JSON. Its other fields are options. */

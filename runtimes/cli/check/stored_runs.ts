@@ -8,31 +8,33 @@ import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
 import { type StoredQueue, type StoredRun, storedRuns } from "../../../src/workflow/check_queues.ts";
-import type { Io } from "../output/io.ts";
+import type { Context } from "../command.ts";
 import { allQueues, openQueue } from "../queues.ts";
 import { type Api, callsTo } from "../store/api.ts";
-import { ManagedQueue } from "../store/managed_queue.ts";
+import { MAX_LISTED, ManagedQueue } from "../store/managed_queue.ts";
 import { queueReports } from "../store/queue_reports.ts";
+import type { StoredBodies } from "./bodies.ts";
+import { bodiesAtApi, bodiesAtBroker } from "./stored_bodies.ts";
 
-/** The most jobs that the HTTP API lists. */
-export const MAX_LISTED = 1_000;
+export type CheckedQueue = StoredQueue & StoredBodies;
 
 /** Returns the worker's queues and the broker's others. One that does not exist is empty. */
 export async function queuesOfBroker(
   broker: Broker,
   worker: WorkerDefinition,
-  io: Pick<Io, "err">,
-): Promise<StoredQueue[]> {
+  { io, platform }: Pick<Context, "io" | "platform">,
+): Promise<CheckedQueue[]> {
   return (await allQueues(broker, worker, io)).map((definition) => {
     let opening: Promise<BrokerQueue | undefined> | undefined;
+    const open = (): Promise<BrokerQueue | undefined> =>
+      (opening ??= openQueue(broker, definition, worker, false).catch((error) => {
+        if (error instanceof QueueAbsentError) return undefined;
+        throw error;
+      }));
     return {
-      name: definition.name,
+      ...bodiesAtBroker(definition.name, open, platform),
       async list(state) {
-        opening ??= openQueue(broker, definition, worker, false).catch((error) => {
-          if (error instanceof QueueAbsentError) return undefined;
-          throw error;
-        });
-        const queue = await opening;
+        const queue = await open();
         return { runs: queue ? await storedRuns(broker, queue, state) : [], unlisted: 0 };
       },
     };
@@ -40,10 +42,10 @@ export async function queuesOfBroker(
 }
 
 /** Returns the queues of the deployed app. */
-export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
+export async function queuesOfApi(api: Api): Promise<CheckedQueue[]> {
   const call = callsTo(api);
   return (await queueReports(call, [])).map(({ queue: name, sizes }) => ({
-    name,
+    ...bodiesAtApi(name, call),
     async list(state) {
       const queue = new ManagedQueue(call, name);
       const jobs = await queue.peek(state, MAX_LISTED, { withBodies: false });

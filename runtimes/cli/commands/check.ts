@@ -1,5 +1,5 @@
 /**
- * `check`: names the runs that a deploy would block.
+ * `check`: names the runs that a deploy would block, and the jobs and schedules that it would fail.
  *
  * @module
  */
@@ -7,15 +7,11 @@
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
-import {
-  type CheckReport,
-  checkQueues,
-  type Misfits,
-  type StoredQueue,
-} from "../../../src/workflow/check_queues.ts";
+import { type CheckReport, checkQueues, type Misfits } from "../../../src/workflow/check_queues.ts";
 import { CHECKING } from "../../brokers/checking.ts";
+import { type BodyReport, checkBodies, type InvalidBodies } from "../check/bodies.ts";
 import { provideCloudflareModule } from "../check/cloudflare_modules.ts";
-import { MAX_LISTED, queuesOfApi, queuesOfBroker } from "../check/stored_runs.ts";
+import { type CheckedQueue, queuesOfApi, queuesOfBroker } from "../check/stored_runs.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED, JSON_FLAG, URL_FLAG } from "../command.ts";
 import { CommandError, UsageError } from "../input/flags.ts";
 import { announceBroker } from "../output/broker_notice.ts";
@@ -23,6 +19,7 @@ import { printable } from "../output/printable.ts";
 import { loadWorker } from "../process/load_worker.ts";
 import { assertThere, withBroker } from "../queues.ts";
 import { chosenApi } from "../store/api.ts";
+import { MAX_LISTED } from "../store/managed_queue.ts";
 
 /** The most ids that are printed for one reason, unless as JSON. */
 const MAX_IDS = 10;
@@ -32,18 +29,20 @@ const WORDS = {
   failed: { noun: "run", problem: "would fail", note: "could no longer be resumed" },
   deadLetter: { noun: "job", problem: "would fail", note: "could no longer be redriven" },
 } as const;
+const BODY_NOUNS = { invalidJob: "waiting job", invalidSchedule: "schedule" } as const;
 
 export default defineCommand({
   name: "check",
   args: "[FILE]",
-  summary: "Name the runs that a deploy would block",
+  summary: "Name the runs, jobs and schedules that a deploy would break",
   about: `Replays the journals of all unfinished runs against the workflows in FILE (default: ./worker.ts, .mts, .js or
-.mjs). No step runs, and nothing is written or migrated. Also names the jobs that began with job.step.
-With --url, the runs come from the deployed app, and the code still comes from FILE. That needs the full
+.mjs), and checks the bodies of waiting jobs and of schedules against its schemas. No step runs, no body is
+printed, and nothing is written or migrated. Also names the jobs that began with job.step.
+With --url, the jobs come from the deployed app, and the code still comes from FILE. That needs the full
 token, and fails if a state has more than 1,000 jobs.`,
   exits: {
-    0: "all unfinished runs fit the code",
-    1: "a run would be blocked or would fail, some could not be checked, or the command failed",
+    0: "all unfinished runs, waiting jobs and schedules fit the code",
+    1: "one of them would be blocked or would fail, some could not be checked, or the command failed",
   },
   flags: {
     queue: { kind: "list", value: "QUEUE", help: "check only this queue" },
@@ -57,19 +56,24 @@ token, and fails if a state has more than 1,000 jobs.`,
     const api = chosenApi(flags, context);
     Reflect.set(globalThis, CHECKING, true);
     const worker = await load(positionals[0], context);
-    const check = (queues: readonly StoredQueue[]) =>
-      checkQueues(chosen(queues, flags.queue, worker), worker, context.platform);
-    const report =
+    const check = async (queues: readonly CheckedQueue[]): Promise<[CheckReport, BodyReport]> => {
+      const isChosen = choice(queues, flags.queue, worker);
+      const some = queues.filter(({ name }) => isChosen(name));
+      return [await checkQueues(some, worker, context.platform), await checkBodies(queues, worker, isChosen)];
+    };
+    const [runs, bodies] =
       api !== undefined
         ? await check(await queuesOfApi(api))
         : await withBroker(context, flags.broker, async (broker, spec) => {
             announceBroker(context, flags, spec);
             assertThere(spec);
-            return check(await queuesOfBroker(broker, worker, context.io));
+            return check(await queuesOfBroker(broker, worker, context));
           });
-    const ok = report.problems.length + report.unchecked.length === 0;
-    if (flags.json) context.io.out(JSON.stringify({ ok, ...report }));
-    else for (const line of linesOf(report)) context.io.out(printable(line));
+    const problems = [...runs.problems, ...bodies.problems];
+    const unchecked = [...runs.unchecked, ...bodies.unchecked];
+    const ok = problems.length + unchecked.length === 0;
+    if (flags.json) context.io.out(JSON.stringify({ ok, ...runs, ...bodies, problems, unchecked }));
+    else for (const line of [...linesOfBodies(bodies), ...linesOfRuns(runs)]) context.io.out(printable(line));
     return ok ? 0 : FAILED;
   },
 });
@@ -86,25 +90,44 @@ async function load(file: string | undefined, context: Context): Promise<WorkerD
   }
 }
 
-function chosen(
-  queues: readonly StoredQueue[],
+/** Returns a function that is true for the queues to check. */
+function choice(
+  queues: readonly CheckedQueue[],
   names: readonly string[],
   worker: WorkerDefinition,
-): readonly StoredQueue[] {
+): (queue: string) => boolean {
   const all = [...queues, ...worker.queues.map(({ handler }) => handler.queue)];
   const known = [...new Set(all.map(({ name }) => name))];
   const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined)
     throw new UsageError(`There is no queue "${unknown}". ${didYouMean(unknown, known)}`);
-  return names.length === 0 ? queues : queues.filter(({ name }) => names.includes(name));
+  return (queue) => names.length === 0 || names.includes(queue);
 }
 
-function linesOf({ checked, problems, notes, unchecked }: CheckReport): string[] {
-  const section = (title: string, { reason, ids }: Misfits): string[] => {
-    const more = ids.length > MAX_IDS ? ` and ${ids.length - MAX_IDS} more` : "";
-    return [title, `  ${reason}`, `  ${ids.slice(0, MAX_IDS).join(", ")}${more}`, ""];
-  };
-  const misfits = problems.reduce((sum, { ids }) => sum + ids.length, 0);
+function section(title: string, { reason, ids }: Misfits | InvalidBodies): string[] {
+  const more = ids.length > MAX_IDS ? ` and ${ids.length - MAX_IDS} more` : "";
+  return [title, `  ${reason}`, `  ${ids.slice(0, MAX_IDS).join(", ")}${more}`, ""];
+}
+
+function howMany(problems: readonly (Misfits | InvalidBodies)[]): number | "none" {
+  return problems.reduce((sum, { ids }) => sum + ids.length, 0) || "none";
+}
+
+function linesOfBodies({ bodies, problems, unchecked }: BodyReport): string[] {
+  const sum = `Checked ${bodies} ${bodies === 1 ? "body" : "bodies"} of waiting jobs and schedules: ${howMany(problems)} would fail`;
+  return [
+    ...problems.flatMap((one) =>
+      section(`${one.queue}: ${counted(one.ids.length, BODY_NOUNS[one.effect])} would fail`, one),
+    ),
+    ...unchecked.map(
+      ({ queue, schedules }) =>
+        `${queue}: ${schedules} of its schedules could not be checked, because the deployed Eddy does not show their bodies. Use --broker, or check again after the upgrade`,
+    ),
+    ...(bodies > 0 ? [sum] : []),
+  ];
+}
+
+function linesOfRuns({ checked, problems, notes, unchecked }: CheckReport): string[] {
   return [
     ...problems.flatMap((one) => {
       const { noun, problem } = WORDS[one.effect];
@@ -118,6 +141,6 @@ function linesOf({ checked, problems, notes, unchecked }: CheckReport): string[]
       ({ queue, jobs }) =>
         `${queue}: ${jobs} of its jobs could not be checked, because the HTTP API lists ${MAX_LISTED} of each state. Use --broker, or choose other queues with --queue`,
     ),
-    `Checked ${counted(checked, "unfinished run")}: ${misfits === 0 ? "none" : misfits} would be blocked or fail`,
+    `Checked ${counted(checked, "unfinished run")}: ${howMany(problems)} would be blocked or fail`,
   ];
 }

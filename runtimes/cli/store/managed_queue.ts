@@ -6,6 +6,7 @@
 
 import type { ClearedState, JobState, KeyLimit, LimitedKey, PeekOptions } from "../../../src/broker.ts";
 import { ResultTimeoutError, UnknownJobError } from "../../../src/errors.ts";
+import type { SchedulePage } from "../../../src/http/monitoring/schedule_pages.ts";
 import { GROUPS_PER_PAGE, type GroupDetails } from "../../../src/job/groups/lookup.ts";
 import type { BulkPage } from "../../../src/job/list/types.ts";
 import type { PausedKey } from "../../../src/job/paused_keys/changes.ts";
@@ -27,6 +28,9 @@ type Shown<Job> = Omit<Job, "body"> & { readonly body?: string; readonly bodyBas
 export type ListEntry = Shown<ListedJob>;
 
 export type ScheduleAction = "pause" | "resume" | "trigger" | "remove";
+
+/** The most jobs or schedules that the HTTP API lists at once. */
+export const MAX_LISTED = 1_000;
 
 /** One request waits so long for a result, in milliseconds. */
 const RESULT_MS = 20_000;
@@ -175,6 +179,21 @@ export class ManagedQueue {
 
   schedules(): Promise<readonly ScheduleDetails[]> {
     return this.#field("schedules", "schedules");
+  }
+
+  async schedulesWithBodies(): Promise<readonly Shown<ScheduleDetails>[]> {
+    const all: Shown<ScheduleDetails>[] = [];
+    for (let cursor: string | undefined; ;) {
+      const query = new URLSearchParams({
+        bodies: "true",
+        limit: String(MAX_LISTED),
+        ...(cursor && { cursor }),
+      });
+      const page = await this.#ask<SchedulePage>(`schedules?${query}`, "schedules");
+      all.push(...page.schedules);
+      cursor = page.cursor;
+      if (cursor === undefined) return all;
+    }
   }
 
   /** Returns the new job's id for `trigger`. */

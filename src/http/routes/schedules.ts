@@ -12,6 +12,7 @@ import { scheduleEditor } from "../../schedules/editor.ts";
 import { managing } from "../../schedules/managing.ts";
 import { idFromSegment } from "../../util/id_paths.ts";
 import { oneOf, options, whole, wholeText } from "../../util/validate.ts";
+import { assertFullAccess } from "../auth.ts";
 import { schedulePage } from "../monitoring/schedule_pages.ts";
 import type { QueueRegistry } from "../registry.ts";
 import {
@@ -48,6 +49,7 @@ const CURSOR = "the cursor of a page";
 export const SCHEDULES_PARAMETERS = options({
   search: v.optional(v.string()),
   due: v.optional(oneOf(["true", "false"])),
+  bodies: v.optional(oneOf(["true", "false"])),
   limit: v.optional(wholeText(1, 1_000)),
   cursor: v.optional(v.pipe(v.string(CURSOR), v.regex(/^[!-~]{1,190}$/, CURSOR))),
 });
@@ -66,11 +68,13 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
     scheduleEditor(broker, await registry.open(queue), platform, registry.schedulesOf(queue));
 
   routes.get(path, async (c) => {
-    const { search, due, limit, cursor } = parametersOf(c, SCHEDULES_PARAMETERS);
+    const { search, due, bodies, limit, cursor } = parametersOf(c, SCHEDULES_PARAMETERS);
     const queue = c.req.param("queue");
-    if ((search ?? due ?? limit ?? cursor) === undefined)
+    if ((search ?? due ?? bodies ?? limit ?? cursor) === undefined)
       return c.json({ queue, schedules: await (await open(queue)).list() });
-    const query = { search: search ?? "", isDue: due === "true", limit: limit ?? 100, cursor };
+    const withBodies = bodies === "true";
+    if (withBodies) assertFullAccess(c);
+    const query = { search: search ?? "", isDue: due === "true", withBodies, limit: limit ?? 100, cursor };
     const page = await schedulePage(await registry.target(queue), registry.schedulesOf(queue), query);
     return c.json({ queue, ...page });
   });

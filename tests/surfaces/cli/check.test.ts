@@ -62,7 +62,7 @@ async function check(target: string, file: string, ...flags: string[]) {
 
 function checksOf(target: () => string): void {
   test("the deployed code fits", async () => {
-    const fits = { code: 0, ok: true, checked: 3, problems: [], notes: [], unchecked: [] };
+    const fits = { code: 0, ok: true, checked: 3, bodies: 0, problems: [], notes: [], unchecked: [] };
     expect(await check(target(), DEPLOYED)).toEqual(fits);
   });
 
