@@ -1,9 +1,9 @@
 /**
- * Turns the diagnosis of the user's queues into findings. It only reads.
+ * Turns the diagnosis of the user's queues into findings. It changes no job.
  *
  * @module
  */
-import type { BrokerQueue, QueueSizes } from "../broker.ts";
+import type { BrokerQueue, FullQueue, QueueSizes } from "../broker.ts";
 import { type Finding, failed, ok, skipped, warning } from "../diagnostics.ts";
 import { QueueAbsentError } from "../errors.ts";
 import { brokerFailure, FAULTS } from "../worker/diagnosis/causes.ts";
@@ -12,14 +12,17 @@ import {
   diagnoseQueues,
   type QueueCondition,
 } from "../worker/diagnosis/diagnose_queues.ts";
+import { describeUnhandled, isIdle } from "../worker/diagnosis/unhandled_schedules.ts";
 import { fromNote } from "../worker/drain/last_drain.ts";
 import { ADD_CRON, lastDrainWords, NO_DRAIN_YET } from "../worker/drain/report_words.ts";
-import { type QueueReading, readQueue } from "../worker/history/activity.ts";
+import { LATE_MS, type QueueReading, readQueue } from "../worker/history/activity.ts";
 import { failedFinding, reasonOf } from "./failure.ts";
+import { checkStranded } from "./stranded_schedules.ts";
 
 const CHECK = "backlog";
 
 export interface Backlog {
+  readonly queue: BrokerQueue;
   readonly reading: QueueReading;
   /** The finding, unless the diagnosis has one. */
   readonly otherwise: Finding;
@@ -32,12 +35,14 @@ export async function readBacklog(app: DiagnosedApp, queue: BrokerQueue): Promis
     await queue.open();
     const reading = await readQueue(app.broker, queue);
     const { sizes } = reading;
+    const mayBeStranded = !isOwn(app, name) && isIdle(reading);
+    const unhandledSchedules = mayBeStranded ? await describeUnhandled(queue, app.platform) : undefined;
     const otherwise = sizes
       ? ok(CHECK, `Queue ${name}: ${sizes.ready} ready, ${sizes.held} running${otherCounts(sizes)}`)
       : skipped(CHECK, `The broker cannot count the jobs of queue ${name}`);
-    return { reading, otherwise };
+    return { queue, reading: { ...reading, unhandledSchedules }, otherwise };
   } catch (error) {
-    const unread = (otherwise: Finding): Backlog => ({ reading: { sizes: null }, otherwise });
+    const unread = (otherwise: Finding): Backlog => ({ queue, reading: { sizes: null }, otherwise });
     if (error instanceof QueueAbsentError) return unread(ok(CHECK, `Queue ${name} is not created yet`));
     if (isOwn(app, name)) return unread(failedFinding(CHECK, error));
     return unread(skipped(CHECK, `Queue ${name} is not this app's, and was not read. ${reasonOf(error)}`));
@@ -64,7 +69,17 @@ export async function checkBacklogs(
     const names = fromNote(drainNote)?.queues ?? [];
     return names.some((name) => isOwn(app, name)) ? [] : names;
   });
-  const findings = queues.map(({ name, reading: { sizes }, otherwise, diagnosis }) => {
+  const now = app.platform.wallNow();
+  const findings = queues.map(async ({ name, queue, reading: { sizes }, otherwise, ...condition }) => {
+    const { diagnosis, unhandledSchedules, lastDrain } = condition;
+    if (unhandledSchedules !== undefined) {
+      // Without notes, only drains with jobs are on record, so an old one may be a working cron's last.
+      const isDrained = lastDrain && (!app.broker.noteDrain || now - lastDrain.at < 2 * LATE_MS);
+      const mayHaveCron = isDrained || ofOtherApps.includes(name);
+      return (
+        (await checkStranded(queue as FullQueue, app.platform, unhandledSchedules, mayHaveCron)) ?? otherwise
+      );
+    }
     const isUnread = otherwise.status === "failed" && diagnosis?.cause !== "broker-failed";
     if (diagnosis === undefined || isUnread) return otherwise;
     const isFault = FAULTS.some((cause) => cause === diagnosis.cause);
@@ -73,7 +88,7 @@ export async function checkBacklogs(
     return finding(CHECK, `Queue ${name}: ${diagnosis.message}${counts}`, diagnosis.fix);
   });
   const own = queues.filter(({ name }) => isOwn(app, name));
-  return [...checkLastDrain(own, app.platform.wallNow()), ...findings];
+  return [...checkLastDrain(own, now), ...(await Promise.all(findings))];
 }
 
 /** Returns the lasting errors of the worker beside the app, for a broker that cannot be asked. */

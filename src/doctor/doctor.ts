@@ -19,6 +19,7 @@ import { DOCTOR_CHECKS } from "./checks.ts";
 import { failedFinding, reasonOf } from "./failure.ts";
 import { cleanUp, DOCTOR_STOPPED, runCheck } from "./run_check.ts";
 import { SCRATCH_SETTINGS } from "./scratch.ts";
+import { PROBE_REQUESTS } from "./stranded_schedules.ts";
 
 export interface DoctorOptions extends DiagnosedApp {
   /** The `cursor` of the last report. Only the remaining checks run then. */
@@ -122,7 +123,10 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
   const reported = at > CHECK_NAMES.length ? declared[0] : undefined;
   if (reported !== undefined) await read(reported);
   for (const name of queues.slice(at - CHECK_NAMES.length)) {
-    if (signal?.aborted || (at > cursor && broker.requests + BACKLOG_REQUESTS > lastRequest)) break;
+    // The probes for workers follow the last read. An undeclared queue may need one too.
+    const probes = [...backlogs.values()].filter(({ reading }) => reading.unhandledSchedules).length;
+    const needed = BACKLOG_REQUESTS + PROBE_REQUESTS * (probes + Number(!declared.includes(name)));
+    if (signal?.aborted || (at > cursor && broker.requests + needed > lastRequest)) break;
     await read(name);
     at += 1;
   }

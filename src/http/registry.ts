@@ -17,7 +17,8 @@ import type { WorkerDefinition } from "../define/worker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import type { Platform } from "../platform.ts";
 import type { DiagnosedApp } from "../worker/diagnosis/diagnose_queues.ts";
-import { hasHistory, type QueueReading, readQueue } from "../worker/history/activity.ts";
+import { describeUnhandled, isIdle } from "../worker/diagnosis/unhandled_schedules.ts";
+import { hasHistory, LATE_MS, type QueueReading, readQueue } from "../worker/history/activity.ts";
 import { allQueueNames, assertHasWorkflows } from "../workflow/list/list.ts";
 import { type QueueSearch, type SearchCache, searchQueues } from "./monitoring/undeclared_queues.ts";
 import { Refusal } from "./request.ts";
@@ -187,9 +188,17 @@ export class QueueRegistry {
 
   /** Like {@linkcode QueueRegistry.read}, for a queue that this search has found. */
   async readUndeclared(name: string, { readings }: QueueSearch): Promise<QueueReading> {
-    const reading = readings.get(name) ?? (await this.#read(queue(name)));
+    const reading = readings.get(name) ?? (await this.#readWithSchedules(queue(name)));
     readings.set(name, reading);
     return reading;
+  }
+
+  /** A queue that has had a job lately has a worker, and costs no further request. */
+  async #readWithSchedules(definition: QueueDefinition): Promise<QueueReading> {
+    const reading = await this.#read(definition);
+    if (!isIdle(reading) || this.#platform.wallNow() - (reading.lastAt ?? 0) < LATE_MS) return reading;
+    const opened = await this.#openOnce(definition);
+    return { ...reading, unhandledSchedules: await describeUnhandled(opened, this.#platform) };
   }
 
   async #read(definition: QueueDefinition): Promise<QueueReading> {

@@ -146,8 +146,16 @@ export async function reportQueues(
 }
 
 /** A queue that the app does not serve is probably another app's, unless nothing drains it. */
-function isListed({ declared, served, sizes, diagnosis, activity }: QueueReport): boolean {
-  if (served === false) return diagnosis?.cause === "no-handler" || activity?.undrainedMs !== undefined;
+function isListed({
+  declared,
+  served,
+  sizes,
+  diagnosis,
+  activity,
+  unhandledSchedules,
+}: QueueReport): boolean {
+  if (served === false)
+    return diagnosis?.cause === "no-handler" || (activity?.undrainedMs ?? unhandledSchedules) !== undefined;
   return declared !== false || sizes !== null;
 }
 

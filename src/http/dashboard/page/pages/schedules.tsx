@@ -170,6 +170,7 @@ function Schedule({ of, isOnly, readAt, ...schedule }: ScheduleProps) {
         <strong>{name}</strong> <span class="rhythm">{rhythmOf(schedule)}</span>
         {paused && <span class="chip">paused</span>}
         {isOverdue && <span class="chip">overdue</span>}
+        {of.declared === false && <span class="chip">no handler in this app</span>}
         <PauseChip sizes={sizes} label="queue paused" />
         {removed === true && <span class="chip">ends soon</span>}
       </div>

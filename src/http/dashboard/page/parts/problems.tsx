@@ -173,6 +173,15 @@ export function ProblemList({ board, isStale }: ProblemsProps): JSX.Element {
           {count(hidden)} more
         </button>
       )}
+      {queues
+        .filter(({ unhandledSchedules }) => unhandledSchedules)
+        .slice(0, FIRST)
+        .map(({ queue, unhandledSchedules }) => (
+          <p key={queue} class="intro">
+            <a href={linkTo(["queues", queue, "schedules"])}>{queue}</a>: {unhandledSchedules}. Unless another
+            process has one, no job will run. To find out, run <code>eddy doctor</code>.
+          </p>
+        ))}
       {gaps.slice(0, FIRST).map((gap) => (
         <p key={gap} class="intro">
           {firstLine(gap, 500)}
