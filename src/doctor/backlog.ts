@@ -53,11 +53,13 @@ export async function readBacklog(app: DiagnosedApp, queue: BrokerQueue): Promis
  * Returns a finding for each queue, after one for the last drain if that is known.
  *
  * @param reported a queue that an earlier report has covered. Only its record of the last drain is needed.
+ * @param isPartial true if other reports cover some of the broker's queues, and with them their drains.
  */
 export async function checkBacklogs(
   app: DiagnosedApp,
   backlogs: ReadonlyMap<string, Backlog>,
   reported?: string,
+  isPartial = false,
 ): Promise<Finding[]> {
   const readings = new Map([...backlogs].map(([name, { reading }]) => [name, reading]));
   const conditions = await diagnoseQueues(app, readings);
@@ -70,12 +72,15 @@ export async function checkBacklogs(
     return names.some((name) => isOwn(app, name)) ? [] : names;
   });
   const now = app.platform.wallNow();
+  // A busy drain is on record only in the queues that had jobs. Without notes, an idle one is not at all.
+  const hasOtherDrains = queues.some(
+    ({ name, lastDrain }) =>
+      !isOwn(app, name) && lastDrain && (!app.broker.noteDrain || now - lastDrain.at < 2 * LATE_MS),
+  );
   const findings = queues.map(async ({ name, queue, reading: { sizes }, otherwise, ...condition }) => {
-    const { diagnosis, unhandledSchedules, lastDrain } = condition;
+    const { diagnosis, unhandledSchedules } = condition;
     if (unhandledSchedules !== undefined) {
-      // Without notes, only drains with jobs are on record, so an old one may be a working cron's last.
-      const isDrained = lastDrain && (!app.broker.noteDrain || now - lastDrain.at < 2 * LATE_MS);
-      const mayHaveCron = isDrained || ofOtherApps.includes(name);
+      const mayHaveCron = isPartial || hasOtherDrains || ofOtherApps.includes(name);
       return (
         (await checkStranded(queue as FullQueue, app.platform, unhandledSchedules, mayHaveCron)) ?? otherwise
       );

@@ -130,7 +130,7 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
     await read(name);
     at += 1;
   }
-  findings.push(...(await checkBacklogs(options, backlogs, reported)));
+  findings.push(...(await checkBacklogs(options, backlogs, reported, backlogs.size < queues.length)));
   return report(at < CHECK_NAMES.length + queues.length && !signal?.aborted ? at : undefined);
 }
 

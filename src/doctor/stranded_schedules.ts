@@ -24,7 +24,7 @@ const FIX =
  * Returns undefined if a worker has the queue. Never rejects.
  *
  * @param sentence names the schedules.
- * @param mayHaveCron true if drains of the queue are on record. A cron would not answer within seconds.
+ * @param mayHaveCron true if another app's drains may be on record. A cron would not answer within seconds.
  */
 export async function checkStranded(
   queue: FullQueue,

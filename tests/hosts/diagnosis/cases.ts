@@ -35,6 +35,12 @@ export const CASES = {
       reports: { every: "24h" },
       long: { only: LASTING, late: ["hangs"], prints: "0 ready, 1 running" },
       theirs: { owner: "other", options: HOURLY, late: THREE },
+      "their-schedule": {
+        owner: "other",
+        every: "24h",
+        doctor: "skipped",
+        prints: "no handler for its schedule",
+      },
       "their-paused": { owner: "other", isPaused: true, late: THREE },
       "their-failed": { owner: "other", options: { maxAttempts: 1 }, fresh: ["lacksSecret"] },
     },

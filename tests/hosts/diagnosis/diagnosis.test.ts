@@ -104,7 +104,7 @@ describe.each(CELLS)("%s, %s:", (broker, runner) => {
     ];
     if (usesBrowser) await expectOnPage(origin, texts, `${broker} ${runner} ${name}`);
     // A Worker stores its schedules after its first request, so they come due even without a cron.
-    for (const one of queues.filter(({ every }) => every && runner !== "worker")) {
+    for (const one of queues.filter(({ every, owner }) => every && !owner && runner !== "worker")) {
       const read = async () => (await fetch(`${origin}/v1/queues/${one.name}/schedules`)).json();
       await eventually(read, ({ schedules }) => schedules.length === 1);
     }

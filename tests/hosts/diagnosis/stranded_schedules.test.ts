@@ -32,12 +32,10 @@ async function deploy(name, stack) {
       (jobs) => jobs.close(),
     );
   const own = appOf("own");
-  for (const one of ["own", "old", "paused", "workers", "crons"])
+  for (const one of ["own", "old", "paused", "workers"])
     await own.schedules.set(cron(`ada ${one}`, "0 0 29 2 *", queue(one), null));
   await own.schedules.pause(queue("paused"), "ada paused");
   await appOf("workers").start();
-  await own.enqueue(queue("crons"), null);
-  await appOf("crons").drain({ budget: { maxWait: 0 } });
   const fetch = own.dashboard({ authorize: () => true });
   const server = Bun.serve({ port: 0, hostname: "127.0.0.1", idleTimeout: 0, fetch });
   stack.defer(() => server.stop(true));
@@ -58,7 +56,6 @@ test.each(Object.keys(BROKERS))(
         'Queue old: This app has no handler for its schedule "ada old", and no other worker has answered',
     });
     for (const one of ["own", "paused", "workers"]) expect(of(one)).toMatchObject({ status: "ok" });
-    expect(of("crons").status).toBe("skipped");
 
     const { queues } = await (await fetch(`${origin}/v1/queues`)).json();
     expect(queues.filter(({ diagnosis }) => diagnosis)).toEqual([]);

@@ -120,6 +120,7 @@ describe.each(Object.keys(TARGETS))("%s", (name) => {
     expect(await reportOf("added.ts")).toMatchObject({
       code: 1,
       found: [
+        "orders blocked: begun",
         "mails invalidJob: delayed,final,ready one",
         "mails invalidSchedule: set one",
         "orders invalidJob: not begun",

@@ -1,3 +1,4 @@
+// needs: slow
 /** `testJobs` runs large backlogs to their end, and stops work that has none. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
