@@ -16,6 +16,7 @@ import { firstLine, visible, withoutName } from "../format.ts";
 import { failingCall, rowsOf } from "../journal_rows.ts";
 import { Body } from "../parts/body.tsx";
 import { Facts, Progress, Values } from "../parts/facts.tsx";
+import { JobGroups } from "../parts/groups.tsx";
 import { JournalView } from "../parts/journal.tsx";
 import { Hidden, Stack } from "../parts/text.tsx";
 import { WaitList } from "../parts/waits.tsx";
@@ -102,6 +103,7 @@ export function RunView({ job, run: brief }: { readonly job: Job; readonly run: 
         <p class="empty">No calls to show.</p>
       )}
       <aside>
+        <JobGroups {...job} />
         <Body {...job} />
         {(result ?? resultLost) !== undefined && (
           <section>
