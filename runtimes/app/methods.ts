@@ -143,7 +143,7 @@ export class Methods {
   /**
    * Enqueues many jobs and returns their ids in order. If one of them cannot be enqueued, nothing is sent.
    * With `whenDone`, another job is enqueued when all of these are done. Each result then has the id of
-   * the `group`.
+   * the `group`. If you give the group an `id`, a repeat of the call adds only the missing members.
    *
    * @throws as `jobs.enqueue`. An `EnqueueError` says how many jobs were accepted. An `IdTakenError` has the
    * ids of the refused jobs, and all others are in the queue. But if two keys share an id within the call,

@@ -77,6 +77,11 @@ export interface GroupOptions {
   /** A job that is enqueued when all of these are done. Create it with {@linkcode jobFor}. */
   readonly whenDone?: PlannedJob | undefined;
   /**
+   * Names the group, so that `jobs.enqueueMany` can be repeated. A repeat adds only the missing members, and
+   * `whenDone` runs once. The id is taken until the group has ended, and then for the queue's `dedupeWindow`.
+   */
+  readonly id?: string | undefined;
+  /**
    * If a member becomes a dead letter, the `whenDone` job can `"wait"` until it is redriven and done, or
    * `"continue"` without it. `"cancel"` drops the `whenDone` job. Default `"wait"`.
    */

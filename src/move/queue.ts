@@ -17,6 +17,7 @@ import { ScheduleStore } from "../schedules/store.ts";
 import { adopt, rescueSchedules } from "../schedules/stored_as_jobs.ts";
 import { counted } from "../util/counted.ts";
 import type { FamilyMove } from "./families.ts";
+import { copyGroupIds } from "./group_ids.ts";
 import { moveKept } from "./kept_messages.ts";
 import { copyKeyLimits, dropKeyLimits } from "./key_limits.ts";
 import { withListings } from "./listings.ts";
@@ -61,6 +62,7 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
   // Schedules go first, so that they add no more jobs at the old broker.
   await rescueSchedules(source, platform);
   let schedules = await moveOwnSchedules(host, move);
+  await copyGroupIds(move, platform);
   const pauses = await copyPauses(move, platform);
   const limited = await copyKeyLimits(move, (text) => host.warn(text));
   const { ready, delayed, dead } = await source.sizes();

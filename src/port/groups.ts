@@ -25,6 +25,9 @@ export const MEMBER_HEADER = "eddy-group";
  */
 export const AFTER_HEADER = "eddy-after";
 
+/** How long a member's id stays taken after its end, in milliseconds. See `writeRecords`. */
+export const KEEP_MEMBER_ID_MS = 3 * 86_400_000;
+
 export const GROUP_COUNTS = ["size", "done", "dead", "cancelled", "expired"] as const;
 
 /** The number of members, and how many have ended in each way. A redriven member is no longer dead. */

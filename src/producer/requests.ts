@@ -10,7 +10,7 @@ import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep, withDeadline } from "../util/async.ts";
 
 /** How often a request may fail before the producer gives up. The broker knows a repeated one by its id. */
-const TRIES = 3;
+export const TRIES = 3;
 /** The most bytes of bodies in one request, unless a single job has more. */
 export const MAX_REQUEST_BYTES = 1_000_000;
 
@@ -88,4 +88,23 @@ export async function withRetries(
 /** True if a try has only run out of time. It has stored some jobs, and the next one goes on from there. */
 function hasProgressed(error: Error): boolean {
   return "hasProgressed" in error;
+}
+
+/** Returns the jobs of the next request: at most `most`, and at most `maxBytes`, but at least one. */
+export function nextChunk(
+  jobs: readonly NewJob[],
+  sizes: readonly number[],
+  from: number,
+  most: number,
+  maxBytes: number = MAX_REQUEST_BYTES,
+): { readonly chunk: NewJob[]; readonly bytes: number } {
+  let bytes = 0;
+  let to = from;
+  while (to < jobs.length && to - from < most) {
+    const size = sizes[to] as number;
+    if (to > from && bytes + size > maxBytes) break;
+    bytes += size;
+    to += 1;
+  }
+  return { chunk: jobs.slice(from, to), bytes };
 }

@@ -16,6 +16,7 @@ import {
 } from "../broker.ts";
 import type { FullTarget } from "../job/control_target.ts";
 import { TRIM_RECORD } from "../job/dead_letters.ts";
+import { GROUP_IDS, reviewGroupId } from "../job/groups/id_records.ts";
 import {
   deletePages,
   FIRST_SWEEP_MS,
@@ -54,11 +55,17 @@ interface SweepDeps {
   dropped(id: string, message: string): void;
 }
 
-/** True for a due record that belongs to runs or to paused keys, and not to a schedule. */
+/** True for a due record that belongs to runs, groups or paused keys, and not to a schedule. */
 export function isOfRuns({ name }: QueueRecord): boolean {
-  return [OWNERS.after, LIST_DUE_PREFIX, KEPT_PREFIX, PAUSES, ALARM_PREFIX, TRIM_RECORD].some((prefix) =>
-    name.startsWith(prefix),
-  );
+  return [
+    OWNERS.after,
+    LIST_DUE_PREFIX,
+    KEPT_PREFIX,
+    PAUSES,
+    ALARM_PREFIX,
+    TRIM_RECORD,
+    GROUP_IDS.after,
+  ].some((prefix) => name.startsWith(prefix));
 }
 
 /** Handles some of the due records of runs. Returns false if another worker is doing the same. */
@@ -71,6 +78,8 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
   if (ofList !== undefined) await sweepList(deps, ofList);
   const kept = records.filter(({ name }) => name.startsWith(KEPT_PREFIX));
   for (const record of kept.slice(0, MAX_OWNERS)) if (!(await dropKept(deps, record))) return false;
+  const groupIds = records.filter(({ name }) => name.startsWith(GROUP_IDS.after));
+  for (const record of groupIds.slice(0, MAX_OWNERS)) if (!(await reviewGroupId(deps, record))) return false;
   if (hasMore && owners.length > MAX_OWNERS) {
     // So many owners may hide a schedule that is due.
     const writes = owners.map((one, n) => ownerWrite(one, readOwner(one), FIRST_SWEEP_MS + n * SPREAD_MS));

@@ -9,6 +9,7 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId } from "../../broker.ts";
 import { cancelGroup, findGroup, GROUP_ID, GROUPS_PER_PAGE, listGroups } from "../../job/groups/lookup.ts";
+import { storedId } from "../../names.ts";
 import { idFromSegment } from "../../util/id_paths.ts";
 import { options, wholeText } from "../../util/validate.ts";
 import { callersTarget } from "../customers.ts";
@@ -61,7 +62,7 @@ export function groupRoutes(registry: QueueRegistry): Hono {
 
 function idOf(c: Context): string {
   const id = idFromSegment(c.req.param("group") ?? "");
-  if (isJobId(id)) return id;
+  if (isJobId(storedId(id))) return id;
   throw unknownGroup();
 }
 

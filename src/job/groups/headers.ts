@@ -14,6 +14,7 @@ import {
   PARENT_HEADER,
 } from "../../broker.ts";
 import { withoutMark } from "../../define/checked.ts";
+import { shownGroupId } from "./ids.ts";
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -48,11 +49,16 @@ export interface GroupTies {
 }
 
 export function tiesOf({ [MEMBER_HEADER]: member, [AFTER_HEADER]: after }: Headers): GroupTies {
-  const membership = member === undefined ? undefined : readMembership(member);
-  const ties = membership === undefined ? {} : { memberOf: { queue: membership.queue, id: membership.id } };
+  const ties = member === undefined ? {} : { memberOf: shownGroupRef(readMembership(member)) };
   if (after === undefined) return ties;
   const [counts, queue = "", id = ""] = after.split("|");
-  return counts ? { ...ties, group: readCounts(counts) } : { ...ties, waitsFor: { queue, id } };
+  return counts
+    ? { ...ties, group: readCounts(counts) }
+    : { ...ties, waitsFor: shownGroupRef({ queue, id }) };
+}
+
+export function shownGroupRef({ queue, id }: GroupRef): GroupRef {
+  return { queue, id: shownGroupId(id) };
 }
 
 /** Returns the headers as they were enqueued, so that a handler can pass them on. */

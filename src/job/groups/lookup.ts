@@ -12,13 +12,14 @@ import {
   type GroupPolicy,
   type GroupRef,
   isFullQueue,
-  JOB_ID,
+  isJobId,
   type StoredGroup,
 } from "../../broker.ts";
 import { NotSupportedError } from "../../errors.ts";
-import { shownId } from "../../names.ts";
+import { shownId, storedId } from "../../names.ts";
 import { options, validate, whole } from "../../util/validate.ts";
-import { readMembership } from "./headers.ts";
+import { readMembership, shownGroupRef } from "./headers.ts";
+import { beforeSeed, MAX_GROUP_ID_LENGTH, shownGroupId } from "./ids.ts";
 
 /** A group whose `whenDone` job is pending. */
 export interface GroupDetails extends GroupRef, GroupCounts, GroupPolicy {
@@ -43,16 +44,23 @@ export interface ListGroupsOptions {
 
 export const GROUPS_PER_PAGE = { usual: 20, most: 100 } as const;
 
-const ID_HELP = "the id of a group";
-export const GROUP_ID = v.pipe(v.string(ID_HELP), v.regex(JOB_ID, ID_HELP));
+const ID_HELP = "the id of a group, without control characters";
+export const GROUP_ID = v.pipe(
+  v.string(ID_HELP),
+  v.minLength(1, ID_HELP),
+  v.maxLength(200, ID_HELP),
+  v.check((id) => isJobId(storedId(id)), ID_HELP),
+);
 const PAGE = options({
   after: v.optional(GROUP_ID),
   limit: v.optional(whole(1, GROUPS_PER_PAGE.most), GROUPS_PER_PAGE.usual),
 });
 
 export async function listGroups(queue: BrokerQueue, page: ListGroupsOptions): Promise<GroupDetails[]> {
-  const { after = "", limit } = validate(PAGE, page, `for the groups of queue ${queue.name}`);
+  const { after: last, limit } = validate(PAGE, page, `for the groups of queue ${queue.name}`);
   assertStoresGroups(queue);
+  // The tilde sorts after every seed.
+  const after = last === undefined ? "" : `${beforeSeed(last)}~`.slice(0, 200);
   return (await queue.groups({ after, limit })).map((group) => groupDetailsOf(queue.name, group));
 }
 
@@ -69,13 +77,26 @@ export async function allGroups(queue: BrokerQueue): Promise<StoredGroup[]> {
 
 export async function findGroup(queue: BrokerQueue, id: string): Promise<GroupDetails | undefined> {
   assertStoresGroups(queue);
-  const [group] = await queue.groups({ id });
+  const group = await withStoredId(queue, id, async (id) => (await queue.groups({ id }))[0]);
   return group && groupDetailsOf(queue.name, group);
 }
 
 export async function cancelGroup(queue: BrokerQueue, id: string): Promise<boolean> {
   assertStoresGroups(queue);
-  return await queue.changeGroup({ kind: "cancel", id });
+  return (await withStoredId(queue, id, (id) => queue.changeGroup({ kind: "cancel", id }))) ?? false;
+}
+
+/** Calls `act` with the id as it is. If that finds no group, tries the group that a user has given this id. */
+async function withStoredId<Result>(
+  queue: FullQueue,
+  id: string,
+  act: (stored: string) => Promise<Result>,
+): Promise<Result | undefined> {
+  const stored = storedId(id);
+  const result = await act(stored);
+  if (result || stored.length > MAX_GROUP_ID_LENGTH) return result;
+  const [next] = await queue.groups({ after: beforeSeed(id), limit: 1 });
+  return next !== undefined && shownGroupId(next.id) === id ? act(next.id) : undefined;
 }
 
 /** @throws {NotSupportedError} if the broker is basic. */
@@ -88,15 +109,14 @@ export function groupDetailsOf(queue: string, group: StoredGroup): GroupDetails 
   const { id, createdAt, counts, onDead, onCancelled, whenDone, moving } = group;
   const outer = group.outer === undefined ? undefined : readMembership(group.outer);
   return {
-    queue,
-    id,
+    ...shownGroupRef({ queue, id }),
     createdAt,
     ...counts,
     unfinished: Math.max(0, counts.size - counts.done - counts.dead - counts.cancelled - counts.expired),
     onDead,
     onCancelled,
     whenDone: { queue: whenDone.queue, id: shownId(whenDone.job.id) },
-    ...(outer !== undefined && { outer: { queue: outer.queue, id: outer.id } }),
+    ...(outer !== undefined && { outer: shownGroupRef(outer) }),
     ...(moving !== undefined && { moving }),
   };
 }

@@ -19,6 +19,7 @@ import { eraseJobs } from "./jobs.ts";
 import {
   adoptSchedules,
   eraseEntries,
+  eraseGroupIds,
   eraseKeptMessages,
   erasePause,
   eraseSchedules,
@@ -41,7 +42,7 @@ const PHASES = {
   release: [erasePause, eraseKeptMessages],
   search: [eraseSchedules, ...JOB_STEPS],
   name: [eraseSchedules, ...JOB_STEPS],
-  tidy: [eraseEntries, eraseSettings],
+  tidy: [eraseEntries, eraseGroupIds, eraseSettings],
 } as const satisfies Record<string, readonly Step[]>;
 
 const MAX_SEARCHES = 6;

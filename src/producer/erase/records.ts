@@ -5,6 +5,7 @@
  */
 import type { QueueRecord } from "../../broker.ts";
 import type { FullTarget } from "../../job/control_target.ts";
+import { GROUP_IDS, readGroupId } from "../../job/groups/id_records.ts";
 import { AFTER_ALL_PLACES, facetsOf } from "../../job/list/entries.ts";
 import { hasEnded } from "../../job/list/types.ts";
 import { resumeKey } from "../../job/paused_keys/changes.ts";
@@ -96,6 +97,15 @@ export const eraseEntries: Step = async ({ key }, { queue, isWorkflow }, place) 
   // A run that the app has enqueued since the last search keeps its entry.
   const ended = entries.filter((entry) => entry.key === shownId(key) && hasEnded(entry.state));
   return { next: ended.length === 0 || (await unlist(queue, ended)) ? reach : place };
+};
+
+/** Frees the ids of the key's groups. */
+export const eraseGroupIds: Step = async ({ key }, target, place) => {
+  const { records, next } = await readPage(target, GROUP_IDS, place);
+  const writes = records
+    .filter((record) => readGroupId(record).key === key)
+    .map(({ name, version }) => ({ name, version, ifVersion: version, value: undefined }));
+  return { next: writes.length === 0 || (await target.queue.writeRecords(writes, [])) ? next : place };
 };
 
 /** Deletes the key's limit, and the results of the last actions, which may name its jobs. */

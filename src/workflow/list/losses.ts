@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { FullQueue, GroupRef, JobRef, PeekedJob } from "../../broker.ts";
-import { tiesOf } from "../../job/groups/headers.ts";
+import { type FullQueue, type GroupRef, type JobRef, MEMBER_HEADER, type PeekedJob } from "../../broker.ts";
+import { readMembership } from "../../job/groups/headers.ts";
+import { shownGroupId } from "../../job/groups/ids.ts";
 import { UnreadableJournalError } from "../../job/journal_faults.ts";
 import { readJournal } from "../../job/pages.ts";
 import { readSaved, type Saved } from "../../job/saved.ts";
@@ -40,9 +41,9 @@ export class Losses {
 
   /** Call before the job is deleted. Returns a function that reports its losses, if it has any. */
   async prepareReport(job: PeekedJob): Promise<() => void> {
-    const [{ memberOf }, parent] = [tiesOf(job.headers), parentOf(job)];
+    const [membership, parent] = [job.headers[MEMBER_HEADER], parentOf(job)];
     const shared = [
-      memberOf && (await this.#ofGroup(memberOf)),
+      membership && (await this.#ofGroup(readMembership(membership))),
       parent && (await this.#ofParent(parent, job)),
     ];
     // Last, so that little can arrive between this look and the deletion.
@@ -58,7 +59,7 @@ export class Losses {
   }
 
   async #ofGroup({ queue, id }: GroupRef): Promise<string | undefined> {
-    const loss = `the whenDone job of group ${id} in queue ${queue}`;
+    const loss = `the whenDone job of group ${shownGroupId(id)} in queue ${queue}`;
     const group = await this.#lookUp(loss, queue, async (opened) => (await opened.groups({ id }))[0]);
     if (group === "unknown") return `perhaps ${loss}`;
     return group?.onDead === "wait" && group.onCancelled === "cancel" ? loss : undefined;

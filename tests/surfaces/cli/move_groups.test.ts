@@ -5,6 +5,8 @@ import { counted, finish, group, outcomeOf } from "../../../adapters/conformance
 import { DEAD, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
+import { createJobs, jobFor, queue } from "../../../runtimes/app/mod.ts";
+import { atRequest, failing, rowsOf } from "../../brokers/repeated_groups/outages.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
 import { scratch } from "./process.ts";
@@ -60,4 +62,26 @@ test.each([
   expect(await outcomeOf(to.queue, "outer")).toEqual(counted({ size: 4, done: 3, cancelled: 1 }));
   expect(await take(to.queue)).toMatchObject([pending]);
   for (const { queue } of [from, to]) expect(await queue.groups!({ after: "", limit: 9 })).toEqual([]);
+});
+
+test("an interrupted import is repeated at the new broker", async () => {
+  await using folder = await scratch();
+  const [from, to] = [connect("sqlite", folder.file("old.sqlite")), connect("postgres", "")];
+  const ran = [];
+  const rows = queue("imported").handle((job) => void ran.push(job.body));
+  const appOn = (broker) => createJobs({ queues: [rows], broker: () => broker, log() {} });
+  const group = { id: "März 7", whenDone: jobFor(rows, "summary") };
+  const add = (jobs) => jobs.enqueueMany(rows, rowsOf(101, { key: "acme" }), group);
+  const [before, after] = [appOn(failing(from.broker, atRequest(6, "never arrives"))), appOn(to.broker)];
+  await expect(add(before)).rejects.toMatchObject({ accepted: 100 });
+  await before.drain({ budget: { maxJobs: 30 } });
+  await before.close();
+  await from.broker.close();
+
+  expect((await eddy(["move", rows.name, "--from", from.address, "--to", to.address])).code).toBe(0);
+  expect((await eddy(["groups", rows.name, group.id, "--broker", to.address])).out).toMatch(/März 7 +101 /);
+  await add(after);
+  await after.drain({ budget: { maxWait: 0 } });
+  await after.close();
+  expect(ran).toEqual([...rowsOf(101).map(({ body }) => body), "summary"]);
 });

@@ -1,0 +1,4 @@
+import { memoryHarness } from "../conformance/harnesses.ts";
+import { testRepeatedGroups } from "./run.ts";
+
+testRepeatedGroups(memoryHarness);
