@@ -17,6 +17,7 @@ import { fromNote } from "../worker/drain/last_drain.ts";
 import { ADD_CRON, lastDrainWords, NO_DRAIN_YET } from "../worker/drain/report_words.ts";
 import { LATE_MS, type QueueReading, readQueue } from "../worker/history/activity.ts";
 import { failedFinding, reasonOf } from "./failure.ts";
+import { checkGroups } from "./held_groups.ts";
 import { checkStranded } from "./stranded_schedules.ts";
 
 const CHECK = "backlog";
@@ -26,6 +27,8 @@ export interface Backlog {
   readonly reading: QueueReading;
   /** The finding, unless the diagnosis has one. */
   readonly otherwise: Finding;
+  /** Names the groups that dead letters hold up. */
+  readonly ofGroups?: Finding | undefined;
 }
 
 /** Opens one of the user's queues and reads it. Never rejects. */
@@ -40,7 +43,8 @@ export async function readBacklog(app: DiagnosedApp, queue: BrokerQueue): Promis
     const otherwise = sizes
       ? ok(CHECK, `Queue ${name}: ${sizes.ready} ready, ${sizes.held} running${otherCounts(sizes)}`)
       : skipped(CHECK, `The broker cannot count the jobs of queue ${name}`);
-    return { queue, reading: { ...reading, unhandledSchedules }, otherwise };
+    const ofGroups = isOwn(app, name) ? await checkGroups(queue) : undefined;
+    return { queue, reading: { ...reading, unhandledSchedules }, otherwise, ofGroups };
   } catch (error) {
     const unread = (otherwise: Finding): Backlog => ({ queue, reading: { sizes: null }, otherwise });
     if (error instanceof QueueAbsentError) return unread(ok(CHECK, `Queue ${name} is not created yet`));
@@ -93,7 +97,8 @@ export async function checkBacklogs(
     return finding(CHECK, `Queue ${name}: ${diagnosis.message}${counts}`, diagnosis.fix);
   });
   const own = queues.filter(({ name }) => isOwn(app, name));
-  return [...checkLastDrain(own, now), ...(await Promise.all(findings))];
+  const heldGroups = own.flatMap(({ ofGroups }) => ofGroups ?? []);
+  return [...checkLastDrain(own, now), ...(await Promise.all(findings)), ...heldGroups];
 }
 
 /** Returns the lasting errors of the worker beside the app, for a broker that cannot be asked. */

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { take } from "../../../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../../../adapters/memory.ts";
-import { createJobs, queue } from "../../../../runtimes/app/mod.ts";
+import { createJobs, jobFor, queue } from "../../../../runtimes/app/mod.ts";
 import type { Broker, BrokerQueue, NewJob } from "../../../../src/broker.ts";
 import { scratchName } from "../../../../src/diagnostics.ts";
 import { CHECK_NAMES, type DoctorOptions, doctor } from "../../../../src/doctor/doctor.ts";
@@ -251,4 +251,21 @@ test("creates no queue in a broker that could not delete it", async () => {
   Object.assign(broker, { diagnostics: undefined });
   expect(checksWith("skipped", await examine(broker))).toContain("round-trip");
   expect(await broker.queues()).toEqual([]);
+});
+
+test("a group that a dead letter holds up is named", async () => {
+  const rows = queue("rows").handle((job) => job.body === "bad" && job.deadLetter("unreadable"));
+  const broker = brokerWith();
+  const jobs = createJobs({ queues: [rows], broker: () => broker.connect(), log() {} });
+  const whenDone = jobFor(rows, "summary");
+  const members = [{ body: "bad" }, { body: "late", delay: "1d" }];
+  await jobs.enqueueMany(rows, members, { id: "März", whenDone });
+  await jobs.enqueueMany(rows, members, { id: "goes on", whenDone, onDead: "continue" });
+  await jobs.enqueueMany(rows, members.slice(1), { id: "healthy", whenDone });
+  await jobs.drain({ budget: { maxWait: 0 } });
+  expectProblems(
+    await examine(broker),
+    /^warning groups: Queue rows: dead letters hold up the final job of group "März" \(1 of 2 members failed\)\. Fix/,
+  );
+  await jobs.close();
 });
