@@ -150,7 +150,7 @@ export function jobsOn<Own extends Host>(
   const stream = reportingSettings((request) => {
     const partition = partitioned && streamPartition(partitioned.list, request);
     return (seam.host ?? partitioned?.in(partition as string) ?? host).withPorts((ports, stopping) =>
-      streamResponse({ ...ports, secret: secret(request), partition, stopping }, request),
+      streamResponse({ ...ports, secret: secret(request), partition, stopping, ownQueue }, request),
     );
   });
   const withOwnQueues = <Query extends RunQuery>(query: Query, action?: BulkAction): Query => {

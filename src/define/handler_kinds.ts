@@ -8,6 +8,8 @@
 export interface GivenHandlers {
   /** `"workflow"` if any of them is one. Unset if the queue has none. */
   kind?: "workflow" | "plain";
+  /** That option of the last handler that has it. It is not checked yet. */
+  keepDone?: unknown;
 }
 
 /** Adds the field `givenHandlers` to a queue. It is not enumerable, because users print their queues. */
@@ -29,6 +31,16 @@ export function isWorkflow(queue: object): boolean | undefined {
 /** True if this process has given the queue only plain handlers. */
 export function hasPlainHandler(queue: object): boolean {
   return isWorkflow(queue) === false || handlersOf(queue)?.kind === "plain";
+}
+
+/**
+ * Returns the unchecked `keepDone` of a queue's plain handler. Returns false if that has none or is a
+ * workflow, and undefined if this process has given the queue no handler.
+ */
+export function givenKeepDone(queue: object): unknown {
+  if (isWorkflow(queue)) return false;
+  const given = "options" in queue ? (queue.options as GivenHandlers) : handlersOf(queue);
+  return hasPlainHandler(queue) ? (given?.keepDone ?? false) : undefined;
 }
 
 /** Returns a copy of a queue, which has the same kind of handler. */

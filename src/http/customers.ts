@@ -5,7 +5,7 @@
  */
 import type { Context, Hono } from "hono";
 import type { ControlTarget } from "../job/control_target.ts";
-import { forCustomer, seenBy } from "../job/customers.ts";
+import { forCustomer } from "../job/customers.ts";
 import type { QueueRegistry } from "./registry.ts";
 
 /** The key of `/for/KEY`, once that is removed from the request's path. A caller could forge a header. */
@@ -50,7 +50,6 @@ export function forCaller<Queue>(c: Context, queue: Queue): Queue {
 }
 
 /** Returns the queue in the request's path, without the jobs that the caller may not see. */
-export async function callersTarget(c: Context, registry: QueueRegistry): Promise<ControlTarget> {
-  const target = await registry.target(c.req.param("queue") ?? "");
-  return { ...target, queue: seenBy(customerOfRequest.get(c.req.raw), target.broker, target.queue) };
+export function callersTarget(c: Context, registry: QueueRegistry): Promise<ControlTarget> {
+  return registry.target(c.req.param("queue") ?? "", customerOfRequest.get(c.req.raw));
 }

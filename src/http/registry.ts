@@ -15,6 +15,8 @@ import {
 import { defaultSettings, type QueueDefinition, queue } from "../define/queue.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
+import { seenBy } from "../job/customers.ts";
+import { JobEnds } from "../job/ends/job_ends.ts";
 import type { Platform } from "../platform.ts";
 import type { DiagnosedApp } from "../worker/diagnosis/diagnose_queues.ts";
 import { describeUnhandled, isIdle } from "../worker/diagnosis/unhandled_schedules.ts";
@@ -146,11 +148,14 @@ export class QueueRegistry {
     }
   }
 
-  /** Like {@linkcode QueueRegistry.open}, and says whether the queue has a workflow. */
-  async target(name: string): Promise<ControlTarget> {
+  /** Like {@linkcode QueueRegistry.open}, and says whether it has a workflow. A customer sees only a part. */
+  async target(name: string, customer?: string): Promise<ControlTarget> {
     const known = this.#definition?.queues.find((one) => one.handler.queue.name === name);
     const isWorkflow = known && known.handler.workflow !== undefined;
-    return { broker: this.broker, queue: await this.open(name), platform: this.#platform, isWorkflow };
+    const [broker, platform, opened] = [this.broker, this.#platform, await this.open(name)];
+    const keepDone = known && !isWorkflow && (known.options.keepDone ?? false);
+    const ends = new JobEnds({ queue: opened, platform, keepDone, customer });
+    return { broker, queue: seenBy(customer, broker, opened), platform, isWorkflow, ends };
   }
 
   /** Returns the named queue, or else all that may have a workflow. `withPlain` adds the worker's others. */

@@ -13,6 +13,7 @@ import type { EnqueueOptions } from "../define/enqueue_options.ts";
 import {
   BrokerError,
   BrokerRefusedError,
+  END_TEXTS,
   EnqueueError,
   IdTakenError,
   InboxFullError,
@@ -20,6 +21,7 @@ import {
   InvalidOptionError,
   isEddyError,
   JobCancelledError,
+  type JobEnd,
   JobFailedError,
   NotSupportedError,
   ResultLostError,
@@ -56,8 +58,9 @@ export class Refusal extends Error {
   }
 }
 
-/** Returns the refusal for a job that is not in the queue. */
-export function unknownJob(): Refusal {
+/** Returns the refusal for a job that is not in the queue, with its end if that is on record. */
+export function unknownJob(end?: JobEnd): Refusal {
+  if (end) return new Refusal(404, "unknown-job", `The job ${END_TEXTS[end.outcome]}`, { end });
   const message =
     "The queue has no job with this id. It may have been cancelled, or is done and its handler lacks the option keepDone";
   return new Refusal(404, "unknown-job", message);
@@ -112,7 +115,11 @@ function refusalOf(error: Error): Refusal | undefined {
       error.code,
       error.message.replace(` run ${error.jobId}:`, () => " the run:"),
     );
-  if (error instanceof JobCancelledError) return new Refusal(409, error.code, "The run was cancelled");
+  if (error instanceof JobCancelledError) {
+    const { code, end } = error;
+    const message = end ? `The job ${END_TEXTS[end.outcome]}` : "The run was cancelled";
+    return new Refusal(409, code, message, end && { end });
+  }
   if (error instanceof JobFailedError) {
     const { code, failure } = error;
     return new Refusal(409, code, `The job failed: ${failure?.message ?? "the reason is unknown"}`, {

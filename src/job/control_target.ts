@@ -3,8 +3,10 @@
  *
  * @module
  */
+
 import { type Broker, type BrokerQueue, type FullQueue, isFullQueue, type PeekedJob } from "../broker.ts";
 import type { Platform } from "../platform.ts";
+import type { JobEnds } from "./ends/job_ends.ts";
 
 export interface ControlTarget {
   readonly broker: Broker;
@@ -15,6 +17,8 @@ export interface ControlTarget {
    * marked.
    */
   readonly isWorkflow: boolean | undefined;
+  /** Without it, a cancel leaves no record. */
+  readonly ends?: JobEnds | undefined;
   /** Set by a caller who has listed the job. Gets the job that a lookup finds, and throws to refuse it. */
   readonly assertMeant?: ((job: PeekedJob) => void) | undefined;
 }

@@ -58,6 +58,7 @@ export async function deleteRefs(
       job.cannotCancel ? "stuck" : job.state !== "dead" && mayBeRun(target, job) ? "runs" : "others",
     );
     const deleted = await deleteListed(target, others, directly, () => JOBS_PER_STEP);
+    await target.ends?.recordCancelled(deleted.filter(({ state }) => state !== "dead"));
     const cancelled = await cancelRuns(target, runs);
     const reason = "the broker has no record of it. Give such jobs an id, or delete all of their state";
     return {

@@ -3,10 +3,12 @@
  *
  * @module
  */
-import type { PeekedJob } from "../broker.ts";
+
+import type { JobState, PeekedJob } from "../broker.ts";
 import { RUN_HEADER } from "../define/checked.ts";
 import type { FullTarget } from "../job/control_target.ts";
 import { isRun } from "../job/saved.ts";
+import { newest } from "../job/shared_ids.ts";
 import { storedId } from "../names.ts";
 import type { Cancellation } from "../workflow/cancellation.ts";
 import { type ChangedJob, cancelRun } from "../workflow/control.ts";
@@ -18,7 +20,15 @@ export async function cancelJob(
   cancellation?: Cancellation,
 ): Promise<ChangedJob> {
   const changed = target.isWorkflow === false ? undefined : await cancelRun(target, id, cancellation);
-  return changed ?? { was: await target.queue.cancel(storedId(id)) };
+  return changed ?? { was: await cancelPlain(target, storedId(id)) };
+}
+
+async function cancelPlain({ queue, ends }: FullTarget, id: string): Promise<JobState | undefined> {
+  // The broker's answer names neither the job's key nor its customer.
+  const job = (await ends?.keepDone()) ? await newest((...query) => queue.find(id, ...query)) : undefined;
+  const was = await queue.cancel(id);
+  if (job && job.state !== "done" && was && was !== "done") await ends?.recordCancelled([job]);
+  return was;
 }
 
 /** True if a cancel has to ask the job to end, because it may have steps to undo. */

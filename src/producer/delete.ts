@@ -3,9 +3,11 @@
  *
  * @module
  */
+
 import type { PeekedJob } from "../broker.ts";
 import type { FullTarget } from "../job/control_target.ts";
 import { changeFound } from "../job/refs.ts";
+import { isRun } from "../job/saved.ts";
 import { storedId } from "../names.ts";
 import { withItsRecords } from "../workflow/list/removal.ts";
 
@@ -16,7 +18,10 @@ export async function deleteJob(target: FullTarget, id: string): Promise<boolean
   const { queue } = target;
   for (;;) {
     const job = await queue.find(storedId(id));
-    if (job === undefined) return false;
+    if (job === undefined) {
+      await target.ends?.forget(storedId(id));
+      return false;
+    }
     const isDeleted = await deleteFound(target, job);
     if (job.state === "done") return isDeleted;
     // A restarted run also has the record of its earlier end.
@@ -25,9 +30,11 @@ export async function deleteJob(target: FullTarget, id: string): Promise<boolean
 }
 
 /** Deletes exactly this job or run, with its values. Returns false if it has moved on. */
-export function deleteFound(target: FullTarget, job: PeekedJob): Promise<boolean> {
-  const { queue } = target;
-  return withItsRecords(target, job, () =>
+export async function deleteFound(target: FullTarget, job: PeekedJob): Promise<boolean> {
+  const { queue, ends } = target;
+  const isDeleted = await withItsRecords(target, job, () =>
     job.state === "done" ? queue.forget(job.id) : changeFound(queue, "delete", job),
   );
+  if (isDeleted && !isRun(job)) await ends?.forget(job.id);
+  return isDeleted;
 }

@@ -117,6 +117,7 @@ export class RecordKeeper implements ScheduleKeeper {
       if (!(await tendBlockers(deps, due.records))) return false;
       const hasMoreDead = await this.#host?.trimDead(queue, send, due.records);
       if (!(await sweepDue(deps, due))) return false;
+      await this.#host?.sweepEnds(queue, send, due.records);
       const mayHaveMore = hasMoreDead || due.records.some((one) => isOfRuns(one) && one.name !== TRIM_RECORD);
       if (budget === undefined || !mayHaveMore || sweeps === MAX_DRAIN_SWEEPS) return true;
       due = await send("readRecords", () => queue.readRecords({ kind: "due" }));

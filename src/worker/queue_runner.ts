@@ -52,7 +52,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     super(deps);
     this.deps = deps;
     this.keys = new KeyGate(deps);
-    this.#schedules = new ScheduleLink(deps, deps.keeper);
+    this.#schedules = new ScheduleLink(deps, deps.keeper, this.ends);
     this.upkeep = deps.keeper;
   }
 
@@ -66,6 +66,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
   admit(jobs: readonly JobView[], reply: ClaimReply, now: number): number {
     const { platform, state } = this.deps;
     this.handOver?.claimed(reply.deliveries);
+    this.ends.claimed(reply);
     if (jobs.length > 0) {
       this.unixOffsetMs = platform.wallNow() - now;
       for (const job of jobs)

@@ -6,6 +6,7 @@
  *
  * @module
  */
+
 import {
   type ClearedState,
   type FullQueue,
@@ -16,6 +17,7 @@ import {
 } from "../broker.ts";
 import type { FullTarget } from "../job/control_target.ts";
 import { TRIM_RECORD } from "../job/dead_letters.ts";
+import { END_DUE_PREFIX } from "../job/ends/records.ts";
 import { GROUP_IDS, reviewGroupId } from "../job/groups/id_records.ts";
 import {
   deletePages,
@@ -55,7 +57,7 @@ interface SweepDeps {
   dropped(id: string, message: string): void;
 }
 
-/** True for a due record that belongs to runs, groups or paused keys, and not to a schedule. */
+/** True for a due record that belongs to runs, groups, ended jobs or paused keys, and not to a schedule. */
 export function isOfRuns({ name }: QueueRecord): boolean {
   return [
     OWNERS.after,
@@ -65,6 +67,7 @@ export function isOfRuns({ name }: QueueRecord): boolean {
     ALARM_PREFIX,
     TRIM_RECORD,
     GROUP_IDS.after,
+    END_DUE_PREFIX,
   ].some((prefix) => name.startsWith(prefix));
 }
 

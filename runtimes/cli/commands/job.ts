@@ -5,6 +5,7 @@
  */
 
 import { describeNotUndone } from "../../../src/define/failed_job.ts";
+import type { JobEnd } from "../../../src/errors.ts";
 import { EXPIRES_HEADER } from "../../../src/job/enqueue/new_jobs.ts";
 import {
   attemptNumbers,
@@ -28,8 +29,8 @@ export default defineQueueCommand({
   ...ONE_ID,
   name: "job",
   summary: "Show what became of a job",
-  about: `Shows the job's state and attempts, why its last attempt failed, and what its handler reported. A job that is done
-is only there if its handler has the option keepDone.
+  about: `Shows the job's state and attempts, why its last attempt failed, and what its handler reported. A job that is done,
+cancelled or expired is only there if its handler has the option keepDone.
 
 For the run of a workflow it also shows the journal: each call with its start, duration, and value or error. In the bars, █ is
 work, ─ is a wait, and ┄ is a wait that is drawn shorter than it was. Values and errors are cut after 100 characters,
@@ -47,25 +48,38 @@ except with --json.`,
       io.out(printableJson(journal));
       return 0;
     }
-    const job = await queue.job(id, flags.bodies);
-    if (job === undefined) throw noSuchJob(queue.name, id);
-    if (flags.json) {
-      io.out(printableJson(job));
+    const job = await queue.jobOrEnd(id, flags.bodies);
+    const now = platform.wallNow();
+    const print = (json: object, rows: readonly string[][]): 0 => {
+      if (flags.json) io.out(printableJson(json));
+      else
+        for (const [name = "", ...lines] of rows)
+          for (const [i, line] of lines.entries())
+            io.out(printable(`${(i === 0 ? name : "").padEnd(10)}${line}`));
       return 0;
+    };
+    if ("state" in job) {
+      const body = job.body ?? job.bodyBase64;
+      return print(job, [
+        ...rowsOf(job, maxAttempts, now),
+        ["body", ...(body === undefined ? [] : [String(body)])],
+      ]);
     }
-    const body = job.body ?? job.bodyBase64;
-    const rows = [
-      ...rowsOf(job, maxAttempts, platform.wallNow()),
-      ["body", ...(body === undefined ? [] : [String(body)])],
-    ];
-    for (const [name = "", ...lines] of rows) {
-      for (const [i, line] of lines.entries()) {
-        io.out(printable(`${(i === 0 ? name : "").padEnd(10)}${line}`));
-      }
-    }
-    return 0;
+    if (job.end === undefined) throw noSuchJob(queue.name, id);
+    return print({ queue: queue.name, id, end: job.end }, rowsOfEnd(id, job.end, now));
   },
 });
+
+function rowsOfEnd(id: string, { outcome, at, enqueuedAt, attempts, key }: JobEnd, now: number): string[][] {
+  return [
+    ["id", id],
+    ["state", outcome],
+    ["attempts", String(attempts)],
+    ["key", ...(key === undefined ? [] : [key])],
+    ["enqueued", shownTime(enqueuedAt, now)],
+    ["ended", shownTime(at, now)],
+  ];
+}
 
 /** Returns the name and the lines of each fact. A fact without lines is unknown. */
 export function rowsOf(
@@ -74,11 +88,10 @@ export function rowsOf(
   now: number,
 ): string[][] {
   // The HTTP API shows no notes to a read token.
-  const { failure, notes = [], signals = {}, parent, progress, result, run } = job;
+  const { failure, notes = [], signals = {}, parent, enqueuedBy, progress, result, run } = job;
   // Headers' values may be secret, so only their names are shown.
   const { [EXPIRES_HEADER]: expiresMs, ...headers } = job.headers;
-  const when = (at: number | undefined) =>
-    at === undefined ? [] : [`${fromNow(at, now)}, ${shownMoment(at)}`];
+  const when = (at: number | undefined) => (at === undefined ? [] : [shownTime(at, now)]);
   const group = (ref: JobDetails["memberOf"]) =>
     ref === undefined ? [] : [`group ${ref.id} of ${ref.queue}`];
   const json = (value: unknown) => (value === undefined ? [] : [JSON.stringify(value)]);
@@ -95,6 +108,7 @@ export function rowsOf(
     ["tags", ...(job.tags ?? [])],
     ["member of", ...group(job.memberOf)],
     ["parent", ...(parent === undefined ? [] : [shownJobRef(parent)])],
+    ["from", ...(enqueuedBy && !parent ? [shownJobRef(enqueuedBy)] : [])],
     ["waits for", ...group(job.waitsFor), ...shownWaits(job)],
     ["pending", ...(run?.pending ? [run.pending] : [])],
     ["remains", ...(run?.notUndone ?? []).map(describeNotUndone)],
@@ -129,6 +143,10 @@ function attemptsRow({ numbers, failure }: PastAttempts, now: number): string[] 
   const title = `${place}${attemptNumbers(numbers)}, ${times}${fromNow(at, now)}`;
   // The stack begins with the message.
   return ["failure", title, ...foldedStack(stack ?? message)];
+}
+
+function shownTime(at: number, now: number): string {
+  return `${fromNow(at, now)}, ${shownMoment(at)}`;
 }
 
 /** Returns a time as a reader thinks of it: `5m ago`, `in 2h`. */

@@ -5,7 +5,7 @@
  */
 
 import type { ClearedState, JobState, KeyLimit, LimitedKey, PeekOptions } from "../../../src/broker.ts";
-import { ResultTimeoutError, UnknownJobError } from "../../../src/errors.ts";
+import { type JobEnd, ResultTimeoutError, UnknownJobError } from "../../../src/errors.ts";
 import type { SchedulePage } from "../../../src/http/monitoring/schedule_pages.ts";
 import { GROUPS_PER_PAGE, type GroupDetails } from "../../../src/job/groups/lookup.ts";
 import type { BulkPage } from "../../../src/job/list/types.ts";
@@ -60,9 +60,15 @@ export class ManagedQueue {
     return this.#field(`${state}?${query}`, "jobs");
   }
 
-  job(id: string, withBody: boolean): Promise<Shown<JobDetails> | undefined> {
+  async job(id: string, withBody: boolean): Promise<Shown<JobDetails> | undefined> {
+    const found = await this.jobOrEnd(id, withBody);
+    return "state" in found ? found : undefined;
+  }
+
+  /** Returns the end of a job that is gone, if that is on record. */
+  jobOrEnd(id: string, withBody: boolean): Promise<Shown<JobDetails> | { readonly end?: JobEnd }> {
     const path = `jobs/${idToSegment(id)}?bodies=${withBody}&calls=true`;
-    return this.#ask<Shown<JobDetails>>(path, "state").catch(on("unknown-job", undefined));
+    return this.#ask<Shown<JobDetails>>(path, "state").catch(replyOn("unknown-job", {}));
   }
 
   journal(id: string): Promise<SavedJournal | undefined> {

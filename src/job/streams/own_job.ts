@@ -16,8 +16,10 @@ const APPEARS_WITHIN_MS = 5_000;
 /** The mark in a token that never leaves the server. */
 export const ANY_JOB = "*";
 
+type Marked = Pick<PeekedJob, "headers" | "enqueuedAt">;
+
 /** Returns a text that stays the same for a job's whole life. A restarted run keeps its headers. */
-export function markOf({ headers, enqueuedAt }: PeekedJob): string {
+export function markOf({ headers, enqueuedAt }: Marked): string {
   return headers[LISTED_HEADER] ?? String(enqueuedAt);
 }
 
@@ -26,17 +28,20 @@ export function mayStillAppear(mark: string | undefined, issuedAt: number, now: 
   return (mark === undefined || mark === ANY_JOB) && now < issuedAt + APPEARS_WITHIN_MS;
 }
 
+/** True if a token with this mark and time opens the job. */
+export function isOwn(job: Marked, mark: string | undefined, issuedAt: number): boolean {
+  return mark === undefined ? job.enqueuedAt <= issuedAt + APPEARS_WITHIN_MS : markOf(job) === mark;
+}
+
 /** Returns the job that a token opens. */
 export async function findOwn(
   find: Find,
   mark: string | undefined,
   issuedAt: number,
 ): Promise<PeekedJob | undefined> {
-  const isOwn = (job: PeekedJob): boolean =>
-    mark === undefined ? job.enqueuedAt <= issuedAt + APPEARS_WITHIN_MS : markOf(job) === mark;
   const shown = await lastActive(find);
-  if (shown === undefined || mark === ANY_JOB || isOwn(shown)) return shown;
+  if (shown === undefined || mark === ANY_JOB || isOwn(shown, mark, issuedAt)) return shown;
   // Another job may hide it, as a running job with `unique` hides its successor.
   const others = await Promise.all(ALL_STATES.map((state) => find([state], { newestFirst: true })));
-  return others.find((job) => job && isOwn(job));
+  return others.find((job) => job && isOwn(job, mark, issuedAt));
 }

@@ -3,11 +3,16 @@
  *
  * @module
  */
+
 import { type Broker, isFullQueue } from "../../broker.ts";
+import type { QueueName } from "../../define/enqueue_options.ts";
+import { queue as defineQueue } from "../../define/queue.ts";
 import { notSupported } from "../../errors.ts";
 import type { LogSink } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
 import { queryOf } from "../../util/query.ts";
+import { forCustomer } from "../customers.ts";
+import { endsOf } from "../ends/job_ends.ts";
 import { LAST_ID } from "./events.ts";
 import { follow } from "./follow.ts";
 import { queueOf, readToken, type StreamSigner } from "./token.ts";
@@ -20,6 +25,8 @@ export interface StreamOptions extends StreamSigner {
   readonly stopping?: AbortSignal | undefined;
   /** Receives broker errors. Default: the platform's log. */
   readonly log?: LogSink | undefined;
+  /** @internal Returns the app's queue of a name. A stream then need not ask whether that has `keepDone`. */
+  readonly ownQueue?: ((name: string) => QueueName | undefined) | undefined;
 }
 
 const METHODS: readonly string[] = ["GET", "HEAD", "OPTIONS"];
@@ -59,7 +66,9 @@ export async function streamResponse(options: StreamOptions, request: Request): 
   // When the reader hangs up, some servers cancel the body, and others abort the request.
   const signal = AbortSignal.any([cancelled.signal, request.signal, ...(stopping ? [stopping] : [])]);
   const sendsEdits = parameters.has("edits");
-  const texts = follow({ broker, platform, queue, grant, lastEventId, sendsEdits, log, signal });
+  const definition = options.ownQueue?.(grant.queue) ?? defineQueue(grant.queue);
+  const ends = endsOf(forCustomer(definition, grant.customer), queue, platform);
+  const texts = follow({ broker, platform, queue, ends, grant, lastEventId, sendsEdits, log, signal });
   return new Response(bodyOf(texts, cancelled), { headers });
 }
 

@@ -33,8 +33,9 @@ export async function survey(
       queues.map(async (queue, index) => {
         const { name } = queue.handler.queue;
         const digest = (await schedules?.digestOf(name, deps)) ?? "";
-        const { settings, keepDead } = queue.options;
-        const [isSetUp, needsDueRecord] = [setUp.includes(queue), keepDead !== undefined];
+        const { settings, keepDead, keepDone } = queue.options;
+        const keepsEnds = keepDone !== undefined && queue.handler.workflow === undefined;
+        const [isSetUp, needsDueRecord] = [setUp.includes(queue), keepDead !== undefined || keepsEnds];
         const { rules = {} } = settings;
         return {
           name,

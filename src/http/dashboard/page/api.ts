@@ -6,6 +6,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { QueueRules, QueueSizes } from "../../../broker.ts";
+import type { JobEnd } from "../../../errors.ts";
 import type { ListedJob } from "../../../producer/shown_job.ts";
 import type { JobDetails } from "../../../producer/single_jobs.ts";
 import { idToSegment } from "../../../util/id_paths.ts";
@@ -114,6 +115,11 @@ export class ApiError extends Error {
 /** Returns the app's partitions if it refused a request that named none. */
 export function partitionsOf(error: ApiError | undefined): readonly string[] | undefined {
   return error?.code === "partition-required" ? (error.reply as PartitionNames).partitions : undefined;
+}
+
+/** Returns the end of a job whose lookup was refused, if that is on record. */
+export function recordedEndIn(error: ApiError | undefined): JobEnd | undefined {
+  return error?.code === "unknown-job" ? (error.reply as { readonly end?: JobEnd }).end : undefined;
 }
 
 const TOKEN = "eddy-token";

@@ -3,14 +3,16 @@
  *
  * @module
  */
+
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
+import type { JobEnd } from "../../../../errors.ts";
 import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { usersSearchFor } from "../../../../util/search.ts";
 import { useCanChange } from "../access.ts";
-import { call, type JobListing, type Queue, queuePath, usePolled } from "../api.ts";
-import { count, counted, visible } from "../format.ts";
+import { call, type JobListing, type Queue, queuePath, recordedEndIn, usePolled } from "../api.ts";
+import { clock, count, counted, fromNow, isoTime, visible } from "../format.ts";
 import { jobsPath } from "../job_filter.ts";
 import { KeyLinks } from "../parts/key_links.tsx";
 import { linkTo, queryOf } from "../route.ts";
@@ -30,17 +32,23 @@ interface Found extends JobListing {
   readonly error?: string | undefined;
 }
 
-/** Returns the jobs of a queue that fit, by state. */
+interface InQueue {
+  readonly queue: string;
+  readonly byState: readonly Found[];
+  /** Set if the job with the whole text as its id was cancelled or has expired. */
+  readonly end: JobEnd | undefined;
+}
+
+/** Returns the jobs of a queue that fit. */
 async function findIn(
   { queue }: Queue,
   search: string,
   bodyStart: boolean,
   signal: AbortSignal,
-): Promise<Found[]> {
+): Promise<InQueue> {
   const get = <T,>(path: string) => call<T>("GET", path, undefined, signal);
-  const byId = get<ListedJob>(
-    queuePath(queue, "jobs", search) + queryOf({ bodyStart: String(bodyStart) }),
-  ).catch(() => undefined);
+  const lookup = get<ListedJob>(queuePath(queue, "jobs", search) + queryOf({ bodyStart: String(bodyStart) }));
+  const byId = lookup.catch(() => undefined);
   const inState = async (state: JobState): Promise<Found> => {
     const path = jobsPath(queue, state, { search }, MOST + 1, bodyStart);
     const {
@@ -53,7 +61,8 @@ async function findIn(
     const all = isMissing ? [job, ...jobs] : jobs;
     return { queue, state, isPartial, error, jobs: withFirst(all, ({ id }) => id === search) };
   };
-  return await Promise.all((Object.keys(STATE_NAMES) as JobState[]).map(inState));
+  const byState = await Promise.all((Object.keys(STATE_NAMES) as JobState[]).map(inState));
+  return { queue, byState, end: await lookup.then(() => undefined, recordedEndIn) };
 }
 
 function withFirst<T>(all: readonly T[], isFirst: (one: T) => boolean): T[] {
@@ -83,11 +92,13 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
   const bodyStart = useCanChange();
   // A new size of a queue starts no new search.
   const search = useMemo(
-    () => async (_: string, signal: AbortSignal) =>
-      (await Promise.all(queues.map((queue) => findIn(queue, text, bodyStart, signal)))).flat(),
+    () => (_: string, signal: AbortSignal) =>
+      Promise.all(queues.map((queue) => findIn(queue, text, bodyStart, signal))),
     [bodyStart],
   );
-  const all = usePolled("search", Infinity, search).data;
+  const inQueues = usePolled("search", Infinity, search).data;
+  const all = inQueues?.flatMap(({ byState }) => byState);
+  const ended = (inQueues ?? []).flatMap(({ queue, end }) => (end ? { queue, end } : []));
   const isRun = (queue: string, job: ListedJob) =>
     job.key === text && runs.key.some((run) => run.queue === queue);
   const found = withFirst(all ?? [], ({ jobs }) => jobs[0]?.id === text)
@@ -95,10 +106,7 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
     .filter(({ jobs }) => jobs.length > 0);
   const counts = [
     ...howMany([runs.tag, runs.key, failing], "run"),
-    ...howMany(
-      found.map(({ jobs }) => jobs),
-      "job",
-    ),
+    ...howMany([ended, ...found.map(({ jobs }) => jobs)], "job"),
   ];
   const isSearching = all === undefined || lists.some(({ data, error }) => !data && !error);
   const missed = [
@@ -119,11 +127,15 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
       <p class="intro">
         Searched {counted(queues.length, "queue")} for runs whose whole tag or key is “{visible(text)}”, and
         for runs and jobs with this text in their id, key, error or root cause. Bodies, headers, values and
-        parts of tags are not searched. A part of a generated id needs at least 8 characters.
+        parts of tags are not searched. A part of a generated id needs at least 8 characters. A cancelled or
+        expired job is only found by its whole id.
       </p>
       {missed.length > 0 && (
         <p class="intro">Not searched: {visible([...new Set(missed)].slice(0, SHOWN).join(". "))}</p>
       )}
+      {ended.map(({ queue, end }) => (
+        <EndedJob key={queue} queue={queue} id={text} end={end} />
+      ))}
       {failing.length > 0 && (
         <section class="found">
           <h2>Blocked runs with this error</h2>
@@ -169,5 +181,30 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
         </section>
       ))}
     </>
+  );
+}
+
+function EndedJob({ queue, id, end }: { readonly queue: string; readonly id: string; readonly end: JobEnd }) {
+  return (
+    <section class="found">
+      <h2>
+        <a href={linkTo(["queues", queue])}>{queue}</a> <span class="none">{end.outcome}</span>
+      </h2>
+      <ul class="jobs">
+        <li>
+          <a class="job" href={linkTo(["queues", queue, "jobs", id])}>
+            <span class="what">
+              <code>{visible(id)}</code>
+            </span>
+            <span class="more">
+              {end.key !== undefined && <span class="key">key {visible(end.key)}</span>}
+            </span>
+            <time dateTime={isoTime(end.at)} title={clock(end.at)}>
+              {fromNow(end.at)}
+            </time>
+          </a>
+        </li>
+      </ul>
+    </section>
   );
 }

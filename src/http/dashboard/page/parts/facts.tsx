@@ -12,7 +12,7 @@ import { Hidden, Json } from "./text.tsx";
 import { JobLink } from "./waits.tsx";
 
 export function Facts(job: Job): JSX.Element {
-  const { key, priority, attempts, headers, enqueuedAt, dueAt, parent, tags, run } = job;
+  const { key, priority, attempts, headers, enqueuedAt, dueAt, parent, enqueuedBy, tags, run } = job;
   const endedAt = job.doneAt ?? job.diedAt;
   const facts: readonly (readonly [string, ComponentChildren])[] = [
     ["Enqueued", fromNow(enqueuedAt)],
@@ -21,6 +21,7 @@ export function Facts(job: Job): JSX.Element {
     ["Attempts", !run && !job.waitingFor && attempts],
     ["Priority", (!run || priority !== "normal") && priority],
     ["Parent", parent && <JobLink key="parent" {...parent} />],
+    ["Enqueued by", !parent && enqueuedBy && <JobLink key="origin" {...enqueuedBy} />],
     ["Key", key && <code key="key">{visible(key)}</code>],
     ["Tags", tags && <Tags key="tags" tags={tags} />],
     ...Object.entries(headers).map(

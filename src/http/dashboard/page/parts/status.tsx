@@ -8,7 +8,7 @@ import type { Status } from "../../../../job/status.ts";
 import { visible } from "../format.ts";
 import { linkToRuns } from "../run_list.ts";
 
-export function StatusChip({ status }: { readonly status: Status | "gone" }): JSX.Element {
+export function StatusChip({ status }: { readonly status: Status | "expired" | "gone" }): JSX.Element {
   return <span class={`chip ${status}`}>{status}</span>;
 }
 
