@@ -18,6 +18,7 @@ import { actOnPage, isInBacklog } from "../bulk.ts";
 import { eraseJobs } from "./jobs.ts";
 import {
   adoptSchedules,
+  eraseEnds,
   eraseEntries,
   eraseGroupIds,
   eraseKeptMessages,
@@ -42,7 +43,7 @@ const PHASES = {
   release: [erasePause, eraseKeptMessages],
   search: [eraseSchedules, ...JOB_STEPS],
   name: [eraseSchedules, ...JOB_STEPS],
-  tidy: [eraseEntries, eraseGroupIds, eraseSettings],
+  tidy: [eraseEntries, eraseGroupIds, eraseSettings, eraseEnds],
 } as const satisfies Record<string, readonly Step[]>;
 
 const MAX_SEARCHES = 6;
@@ -103,7 +104,8 @@ type Advance = readonly [BulkResult, Progress | undefined];
 async function stop({ key, targets }: Erasure, progress: Progress): Promise<Advance> {
   const request = { limit: 50, cursor: progress.place || undefined };
   const { changed, cursor, isIncomplete } = await actOnPage(
-    targets,
+    // These cancels leave no record.
+    targets.map(({ ends: _, ...target }) => target),
     "cancel",
     { key: shownId(key) },
     request,

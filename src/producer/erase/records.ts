@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { forgetEndsPage } from "../../job/ends/records.ts";
 import type { QueueRecord } from "../../broker.ts";
 import type { FullTarget } from "../../job/control_target.ts";
 import { GROUP_IDS, readGroupId } from "../../job/groups/id_records.ts";
@@ -115,6 +116,10 @@ export const eraseSettings: Step = async ({ key }, target) => {
   await forgetActions(target);
   return {};
 };
+
+/** Deletes the records of the key's cancelled and expired jobs. */
+export const eraseEnds: Step = async ({ key }, { queue, isWorkflow }, place) =>
+  isWorkflow ? {} : { next: await forgetEndsPage(queue, key, place) };
 
 async function readPage(
   { queue }: FullTarget,

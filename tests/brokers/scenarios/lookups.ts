@@ -51,6 +51,34 @@ export const LOOKUP_SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [{ files: 3 }, "delayed", "gone"] },
   },
   {
+    name: "with keepDone, a sent, a cancelled and an expired job are told apart, and a follow-up names its origin",
+    app: ({ record }) => {
+      const invites = queue("invites");
+      const notices = queue("notices");
+      const ids = ["W-sent", "W-cancelled", "W-expired"];
+      return {
+        queues: [
+          invites.handle((job) => job.enqueue(notices, null, { id: "W-sent" })),
+          notices.handle(() => "sent", { keepDone: {} }),
+        ],
+        async start(producer) {
+          await producer.enqueue(notices, null, { id: "W-cancelled", delay: "1h" });
+          await producer.enqueue(notices, null, { id: "W-expired", delay: 20, expires: 1 });
+          await producer.enqueue(invites, null, { id: "S-1" });
+          await producer.cancel(notices, "W-cancelled");
+          await untilIn("done", producer, notices, "W-sent");
+          const ends = ids.map((id) => producer.result(notices, id).catch((error) => error.end?.outcome));
+          for (const end of await Promise.all(ends)) record(end);
+          record((await producer.find(notices, "W-sent"))?.enqueuedBy);
+        },
+      };
+    },
+    expected: {
+      recorded: ["sent", "cancelled", "expired", { queue: "invites", id: "S-1" }],
+      results: { "W-sent": "sent" },
+    },
+  },
+  {
     name: "a run that has not started is found, gets a signal, and is run now",
     app: ({ record }) => {
       const offers = queue("offers");
