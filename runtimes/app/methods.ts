@@ -264,9 +264,9 @@ export class Methods {
    * `keepDone`.
    *
    * @throws {JobFailedError} when the job became a dead letter.
-   * @throws {JobCancelledError} when it is a run that was cancelled.
+   * @throws {JobCancelledError} when it was cancelled or has expired.
    * @throws {ResultLostError} when the job is done, but its result could not be kept.
-   * @throws {UnknownJobError} when the job is not there: it was cancelled, or it is done and was not kept.
+   * @throws {UnknownJobError} when the job is not there, and its end was not kept.
    * @throws {ResultTimeoutError} when it did not end in time.
    */
   async result<Result>(

@@ -4,9 +4,12 @@
  *
  * @module
  */
+
 import type { FullQueue, JobRef, PeekedJob } from "../broker.ts";
+import { KEPT_HEADER } from "../define/checked.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import type { FullTarget } from "../job/control_target.ts";
+import { JobEnds } from "../job/ends/job_ends.ts";
 import { openExisting } from "../job/open_existing.ts";
 import { CHILDREN_HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
 import { readSaved, type Saved } from "../job/saved.ts";
@@ -84,13 +87,19 @@ export class Cancellation {
     for (const [name, some] of Map.groupBy(children, ({ queue }) => queue)) {
       const queue = name === own.name ? own : await this.#open(target, name);
       if (queue === undefined) continue;
-      const theirs = { ...target, queue };
+      const ends = target.ends && new JobEnds({ queue, platform, keepDone: undefined });
+      const theirs = { ...target, queue, ends };
       const requests = this.#spentRequests + some.length * REQUESTS_PER_CHILD;
       // Most of an invocation's requests are left to the caller.
       if (some.length <= MAX_SIGNALLED && requests <= platform.limits.requests / 4) {
         this.#spentRequests = requests;
-        while (some.length > 0)
-          await Promise.all(some.splice(0, AT_ONCE).map(({ id }) => this.#cancelChild(theirs, id)));
+        while (some.length > 0) {
+          const asked = await Promise.all(
+            some.splice(0, AT_ONCE).map(({ id }) => this.#cancelChild(theirs, id)),
+          );
+          // The parent's verdict will delete them, and cannot write a record in their queue.
+          await ends?.recordCancelled(asked.flat().filter(({ headers }) => KEPT_HEADER in headers));
+        }
       } else {
         // The hold reaches neither grandchildren nor the children that are running.
         this.mayGoOn = true;
@@ -100,18 +109,20 @@ export class Cancellation {
     }
   }
 
-  async #cancelChild(target: FullTarget, id: string): Promise<void> {
+  /** Returns the child, if it has got its cancel now. */
+  async #cancelChild(target: FullTarget, id: string): Promise<PeekedJob[]> {
     const { queue, platform } = target;
     const job = await queue.find(id);
-    if (job === undefined || job.state === "done" || job.state === "dead") return;
+    if (job === undefined || job.state === "done" || job.state === "dead") return [];
     const progress = await progressOf(queue, job);
     if (!progress.isCancelled) {
       const signal = controlValue({ action: "cancel" });
       const result = await queue.signal(id, `~${platform.randomId()}`, signal, undefined, true);
       if (result === "full") this.mayGoOn = true;
-      else if (result !== "delivered" && result !== "repeated") return;
+      else if (result !== "delivered" && result !== "repeated") return [];
     }
     await this.passOn(target, progress);
+    return progress.isCancelled ? [] : [job];
   }
 
   /** Resolves to undefined if the queue is gone, or the caller has no right to it. */

@@ -4,10 +4,12 @@
  *
  * @module
  */
+
 import { type Delivery, type FollowUp, type JobMessage, type NewJob, PARENT_HEADER } from "../broker.ts";
-import { CHILD_HEADER, SEED_HEADER } from "../define/checked.ts";
+import { CHILD_HEADER, KEPT_HEADER, SEED_HEADER } from "../define/checked.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import { hasPlainHandler } from "../define/handler_kinds.ts";
+import { keepDoneOf } from "../define/options.ts";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { assertAllFit, jobSize } from "../job/enqueue/new_jobs.ts";
 import { withHeader } from "../job/groups/headers.ts";
@@ -79,7 +81,8 @@ export class RunOutbox {
     const job = withHeader(planned.job.dedupe ? planned.job : { ...planned.job, id }, SEED_HEADER, seed);
     const parent = `${this.#context.queue.name}|${this.#delivery.id}`;
     const { name, dedupeWindowMs } = queue;
-    const child = withHeader(withHeader(job, PARENT_HEADER, parent), CHILD_HEADER, generation);
+    const marked = keepDoneOf(queue) ? withHeader(job, KEPT_HEADER, "1") : job;
+    const child = withHeader(withHeader(marked, PARENT_HEADER, parent), CHILD_HEADER, generation);
     const sent = withEntry(name, kind === "child" ? child : job);
     this.#jobs.push({
       queue: name,

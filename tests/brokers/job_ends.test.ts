@@ -2,7 +2,7 @@
 /** With `keepDone`, a cancelled or expired job leaves a record, whoever has cancelled it. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
-import { createJobs, PermanentError, queue } from "../../runtimes/app/mod.ts";
+import { createJobs, jobFor, PermanentError, queue } from "../../runtimes/app/mod.ts";
 import { openExisting } from "../../src/job/open_existing.ts";
 import { wrapBroker } from "../core/schedules/station.ts";
 import { eventually } from "../support/eventually.ts";
@@ -45,7 +45,9 @@ describe.each(KINDS)("%s", (kind) => {
     const api = async (path: string, body?: object, prefix = "") => {
       const init = { headers: { authorization: `Bearer ${TOKEN}` }, ...(body && { method: "POST" }) };
       const url = `http://localhost${prefix}/v1/queues/${name}/${path}`;
-      return await (await dashboard(new Request(url, { ...init, body: body && JSON.stringify(body) }))).json();
+      return await (
+        await dashboard(new Request(url, { ...init, body: body && JSON.stringify(body) }))
+      ).json();
     };
     return {
       ...{ jobs, mails, api, calls, appOf, bare: queue(name) },
@@ -101,6 +103,36 @@ describe.each(KINDS)("%s", (kind) => {
     for (const id of ids) expect({ id, ...(await endOf(id)) }).toMatchObject({ id, outcome: "cancelled" });
   });
 
+  shared("so do a cancel of a child's run, and of the final job of a group", async () => {
+    const { jobs, mails, appOf, endOf, drain } = open();
+    await drain();
+    const orders = queue(`q${crypto.randomUUID()}`).workflow((run) =>
+      run.invoke("mail", mails, "hello", LATER),
+    );
+    const shop = appOf([orders, mails]);
+    const drainUntil = (read, isMet) =>
+      eventually(() => shop.drain({ budget: { maxWait: 0 } }).then(read), isMet);
+    await shop.enqueue(orders, null, { id: "order" });
+    const child = await drainUntil(
+      async () => (await shop.peek(mails, { state: "delayed" })).jobs[0],
+      Boolean,
+    );
+    expect(child.headers).toEqual({});
+    await shop.cancel(orders, "order");
+    await drainUntil(
+      () => shop.find(mails, child.id),
+      (job) => job === undefined,
+    );
+    for (const id of ["by-id", "by-key"])
+      await jobs.enqueueMany(mails, [{ body: "hello", ...LATER }], {
+        whenDone: jobFor(mails, "all", { id, key: id }),
+      });
+    await jobs.cancel(mails, "by-id");
+    await jobs.bulk("cancel", { key: "by-key" });
+    for (const id of [child.id, "by-id", "by-key"])
+      expect({ id, ...(await endOf(id)) }).toMatchObject({ id, outcome: "cancelled" });
+  });
+
   test("a wait for the result and a stream hear of a cancel and of an expiry", async () => {
     const { jobs, mails, drain, calls } = open();
     await jobs.enqueue(mails, "hello", { id: "late", expires: 1 });
@@ -110,7 +142,10 @@ describe.each(KINDS)("%s", (kind) => {
     const streams = [await streamOf("late"), await streamOf("unwanted")];
     calls.length = 0;
     const results = ["late", "unwanted"].map((id) => jobs.result(mails, id).catch((error) => error));
-    await eventually(() => calls, (all) => all.includes("find"));
+    await eventually(
+      () => calls,
+      (all) => all.includes("find"),
+    );
     await Bun.sleep(5);
     await jobs.cancel(mails, "unwanted");
     await drain();
@@ -125,7 +160,10 @@ describe.each(KINDS)("%s", (kind) => {
   test.each(["a drain", "a worker"])("the record is gone once %s has run a later job", async (who) => {
     const { jobs, mails, stored, drain } = open();
     if (who === "a worker") await jobs.start();
-    for (const [id, body] of [["will-succeed", "hello"], ["will-fail", "bad"]]) {
+    for (const [id, body] of [
+      ["will-succeed", "hello"],
+      ["will-fail", "bad"],
+    ]) {
       await jobs.enqueue(mails, "hello", { id, ...LATER });
       await jobs.cancel(mails, id);
       expect(await stored()).toContain(id);
@@ -207,7 +245,10 @@ describe.each(KINDS)("%s", (kind) => {
     const jobs = createJobs({ broker: () => store.connect(), queues: [steps], headers, log() {} });
     apps.push(jobs);
     await jobs.enqueue(steps, 0, { id: "step 0" });
-    await eventually(() => jobs.drain().then(() => jobs.find(steps, "step 2")), (job) => job?.state === "done");
+    await eventually(
+      () => jobs.drain().then(() => jobs.find(steps, "step 2")),
+      (job) => job?.state === "done",
+    );
     expect((await jobs.find(steps, "step 0")).enqueuedBy).toBeUndefined();
     const last = await jobs.find(steps, "step 2");
     expect(last.enqueuedBy).toEqual({ queue: steps.name, id: "step 1" });

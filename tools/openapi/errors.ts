@@ -18,7 +18,10 @@ export const ERRORS = {
   "other-origin": [403, "the API has no token, and the request is from a web page of another origin"],
   "not-found": [404, "the API does not have this path"],
   "unknown-queue": [404, "the worker has no queue of this name. `queues` lists its queues"],
-  "unknown-job": [404, "the queue has no job with this id. If it was cancelled or has expired, `end` may say so"],
+  "unknown-job": [
+    404,
+    "the queue has no job with this id. With `keepDone`, `end` says if it was cancelled or has expired",
+  ],
   "unknown-group": [404, "the queue has no group with this id. It may have ended"],
   "unknown-schedule": [404, "the queue has no schedule with this name"],
   "unknown-partition": [404, "no partition matches the name or key in the path"],

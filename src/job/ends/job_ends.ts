@@ -67,7 +67,7 @@ export class JobEnds {
     return this.#keepDone ?? false;
   }
 
-  /** Call after these jobs were cancelled. If the broker fails now, the cancel still returns its answer. */
+  /** Call after up to 200 jobs were cancelled. If the broker fails now, the cancel still gets its answer. */
   async recordCancelled(jobs: readonly EndedJob[]): Promise<void> {
     try {
       const keepDone = jobs.length > 0 && (await this.keepDone());

@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { forgetEndsPage } from "../../job/ends/records.ts";
+
 import type { QueueRecord } from "../../broker.ts";
 import type { FullTarget } from "../../job/control_target.ts";
+import { forgetEndsPage } from "../../job/ends/records.ts";
 import { GROUP_IDS, readGroupId } from "../../job/groups/id_records.ts";
 import { AFTER_ALL_PLACES, facetsOf } from "../../job/list/entries.ts";
 import { hasEnded } from "../../job/list/types.ts";

@@ -61,8 +61,14 @@ describe.each([
       },
       /** Returns the names of the records, with the ids in place of the ends. */
       async stored(prefix = "end") {
-        const { records } = await opened.readRecords({ kind: "range", after: `${prefix}:`, before: `${prefix};` });
-        return records.map(({ name, value }) => (name.startsWith("end:id:") ? JSON.parse(value).id : name)).sort();
+        const { records } = await opened.readRecords({
+          kind: "range",
+          after: `${prefix}:`,
+          before: `${prefix};`,
+        });
+        return records
+          .map(({ name, value }) => (name.startsWith("end:id:") ? JSON.parse(value).id : name))
+          .sort();
       },
     };
   }
@@ -81,8 +87,9 @@ describe.each([
     expect(await stored()).toEqual(["end:due:keep"]);
     verbs.length = 0;
     await work(20);
-    // A worker compares its option once.
-    expect(verbs.filter((verb) => verb.endsWith("Records")).length).toBe(host === "worker" ? 2 : 0);
+    // A worker that starts compares its option once, and its schedules.
+    const atStart = host === "worker" ? 2 + Number(hasSchedules) : 0;
+    expect(verbs.filter((verb) => verb.endsWith("Records")).length).toBe(atStart);
     expect(logs).toEqual([]);
   });
 

@@ -8,8 +8,8 @@ import {
   type Broker,
   type BrokerQueue,
   type Delivery,
+  JobCancelledError,
   type QueueHandler,
-  UnknownJobError,
 } from "../../../src/mod.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { startRedis } from "../../support/redis_server.ts";
@@ -171,7 +171,7 @@ describe.each(Object.entries(STORES))("%s", (_, connect) => {
     const result = app.jobs.result(slow, id).catch((error) => error);
     expect(await app.other.cancel(slow, id)).toBe("held");
     gate.resolve("too late");
-    expect(await result).toBeInstanceOf(UnknownJobError);
+    expect(await result).toBeInstanceOf(JobCancelledError);
   });
 
   test("a caller gets the result of the newer job with a unique id", async () => {

@@ -32,10 +32,8 @@ test("a sent, a cancelled, an expired and a failed mail differ in the search and
     await search(page, id);
     await sees(page, "Found 1 job", "h1");
     expect(await textsOf(page, ".found h2")).toEqual([`mails ${state}`]);
-    if (process.env.SHOT) await page.screenshot({ path: `/tmp/ends_logs/find-${id}.png` }); // SHOT
     await page.locator("a.job").click();
     await sees(page, state, ".title .chip");
-    if (process.env.SHOT) await page.screenshot({ path: `/tmp/ends_logs/job-${id}.png` }); // SHOT
   };
 
   for (const [id, state, last] of [
@@ -51,7 +49,8 @@ test("a sent, a cancelled, an expired and a failed mail differ in the search and
   await page.locator(".pairs a").click();
   await sees(page, "invoice-7", "h1");
 
-  await open("mail-5", "delayed");
+  await page.goto(new URL("/#/queues/mails/jobs/mail-5", server.url).href);
+  await sees(page, "delayed", ".title .chip");
   await jobs.cancel(mails, "mail-5");
   await sees(page, "cancelled", ".title .chip");
   await page.close();
