@@ -22,19 +22,17 @@ test("job and result name a cancel, job names an origin, and a move takes the ot
   await jobs.close();
   const run = (...args: string[]) => eddy([...args, "--broker", broker]);
 
-  expect((await run("job", "mails", "m1")).stdout).toMatch(/^from .*i7/m);
+  expect((await run("job", "mails", "m1")).out).toMatch(/^from .*i7/m);
   expect((await run("cancel", "mails", "m1")).code).toBe(0);
   const shown = await run("job", "mails", "m1", "--bodies");
-  expect(shown.stdout).toMatch(
-    /^id +m1\nstate +cancelled\nattempts +0\nkey +north\nenqueued .+\nended .+\n$/,
-  );
+  expect(shown.out).toMatch(/^id +m1\nstate +cancelled\nattempts +0\nkey +north\nenqueued .+\nended .+\n$/);
   expect(shown.code).toBe(0);
-  expect(JSON.parse((await run("job", "mails", "m1", "--json")).stdout).end.outcome).toBe("cancelled");
+  expect(JSON.parse((await run("job", "mails", "m1", "--json")).out).end.outcome).toBe("cancelled");
   const result = await run("result", "mails", "m1");
-  expect(result.stderr).toContain("was cancelled");
+  expect(result.err).toContain("was cancelled");
   expect(result.code).toBe(1);
   expect((await run("cancel", "mails", "m1")).code).toBe(1);
 
   expect((await eddy(["move", "mails", "--from", broker, "--to", target])).code).toBe(0);
-  expect((await eddy(["job", "mails", "m2", "--broker", target])).stdout).toMatch(/^from .*i7/m);
+  expect((await eddy(["job", "mails", "m2", "--broker", target])).out).toMatch(/^from .*i7/m);
 }, 60_000);
