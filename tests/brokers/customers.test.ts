@@ -229,7 +229,8 @@ describe.each([
     await north.cancel(mails, "1");
     await south.enqueue(mails, "south's", { id: "1" });
     await drain();
-    expect(await waiting).toMatchObject(UNKNOWN);
+    // The record of the cancel lasts until the next job has ended.
+    expect((await waiting).code).toBeOneOf(["job-cancelled", "unknown-job"]);
   });
 
   test("a worker in this process hands a result only to its customer", async () => {
