@@ -120,7 +120,16 @@ export interface OutgoingVerdict extends Settlement {
   readonly size: number;
   readonly job: HeldJob;
   readonly decidedAt: number;
+  readonly urgency?: Urgency | undefined;
 }
+
+/**
+ * Why a verdict should not wait for company.
+ *
+ * - `urgent`: it is sent at once, even while other jobs wait to start.
+ * - `awaited`: another job or a caller may wait for it. It is sent once no job waits to start.
+ */
+export type Urgency = "urgent" | "awaited";
 
 /** A running job that saves its work with the broker. */
 export interface SavingJob {
