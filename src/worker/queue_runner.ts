@@ -30,6 +30,7 @@ import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
 import { LATE_MS } from "./history/activity.ts";
 import type { HistoryRecorder } from "./history_recorder.ts";
 import { KeyGate } from "./key_gate.ts";
+import { RetryNews } from "./retry_news.ts";
 import { ScheduleLink } from "./schedule_link.ts";
 import type { WorkWatch } from "./work_watch.ts";
 
@@ -43,6 +44,7 @@ interface QueueRunnerDeps extends HandlerRunnerDeps {
 export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
   readonly deps: QueueRunnerDeps;
   readonly keys: KeyGate;
+  readonly retryNews: RetryNews;
   readonly upkeep: ScheduleKeeper | undefined;
   readonly #schedules: ScheduleLink;
   watch: WorkWatch | undefined;
@@ -52,6 +54,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     super(deps);
     this.deps = deps;
     this.keys = new KeyGate(deps);
+    this.retryNews = new RetryNews(deps);
     this.#schedules = new ScheduleLink(deps, deps.keeper, this.ends);
     this.upkeep = deps.keeper;
   }
@@ -124,6 +127,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
   onJobGone(job: JobView, verdict?: Verdict, reply?: ExchangeReply): void {
     const { delivery } = job;
     if (verdict === undefined) this.lateSuccesses.lost(job);
+    else this.retryNews.note(verdict);
     this.earlyRetries.left(job, verdict);
     const kept = reply?.hasKept && verdict?.kind === "ack" ? verdict.keep : undefined;
     this.handOver?.left(delivery.id, kept?.result);

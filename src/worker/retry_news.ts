@@ -1,0 +1,53 @@
+/**
+ * Tells the other workers of the retries and sleeps that a stopping worker leaves behind. A delayed retry wakes
+ * nobody, because its own worker knows when it is due. The others would find it only with their next poll.
+ *
+ * @module
+ */
+import { isFullQueue, supports, type Verdict } from "../broker.ts";
+import { NEVER } from "../loop/times.ts";
+import type { HandlerRunnerDeps } from "./handlers.ts";
+
+/** A drain keeps two more requests for its last notes. */
+const DRAIN_REQUESTS = 3;
+
+export class RetryNews {
+  readonly #deps: HandlerRunnerDeps;
+  #hasNews = false;
+  #sending: Promise<unknown> = Promise.resolve();
+
+  constructor(deps: HandlerRunnerDeps) {
+    this.#deps = deps;
+  }
+
+  /** Call when the broker has confirmed a verdict. */
+  note(verdict: Verdict): void {
+    const { worker, options } = this.#deps.state;
+    // Every worker polls before a longer delay has ended.
+    if (verdict.kind !== "retry" || verdict.delayMs > options.safetyPollMs) return;
+    this.#hasNews = true;
+    // The rest of the stop may take as long as the slowest job.
+    if (worker.phase !== "running" && !worker.isDrain) this.#wakeOthers();
+  }
+
+  /** Call when a worker begins to stop, and when a worker or a drain closes. Never rejects. */
+  async tell(): Promise<void> {
+    const { state, budget } = this.#deps;
+    // The host of a lasting drain sets an alarm for later work.
+    const mayTell =
+      budget === undefined || (budget.kind === "bounded" && budget.requests.has(DRAIN_REQUESTS));
+    if (mayTell && Math.min(state.retryAt, state.nextJobDueAt) < NEVER) this.#wakeOthers();
+    await this.#sending;
+  }
+
+  #wakeOthers(): void {
+    const { queue, context, state } = this.#deps;
+    if (!isFullQueue(queue) || !supports(context.broker, "wake") || state.can.longPoll) return;
+    // A write wakes the watches. The retries of one reply share it, and if it fails, a poll still finds them.
+    this.#sending = this.#sending.then(() => {
+      if (!this.#hasNews) return;
+      this.#hasNews = false;
+      return queue.writeRecords([], []).catch(() => {});
+    });
+  }
+}
