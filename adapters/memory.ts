@@ -12,7 +12,14 @@
  * @module
  */
 
-import type { Broker, BrokerQueue, Capability, QueueSettings } from "../src/broker.ts";
+import type {
+  Broker,
+  BrokerQueue,
+  Capability,
+  QueueOutlook,
+  QueueSettings,
+  SurveyedQueue,
+} from "../src/broker.ts";
 import { checkedQueue, closedError } from "./kit/checked_queue.ts";
 import type { Diagnostics } from "./kit/core.ts";
 import { ALL_BUT_WAITS } from "./kit/offers.ts";
@@ -88,6 +95,14 @@ export class MemoryBroker implements Broker {
   async queues(): Promise<readonly string[]> {
     if (this.isClosed) throw closedError(this.name, "list queues");
     return [...this.#engine.queues.keys()].sort();
+  }
+
+  async survey(queues: readonly SurveyedQueue[]): Promise<readonly QueueOutlook[]> {
+    if (this.isClosed) throw closedError(this.name, "survey");
+    const now = this.#engine.now();
+    return queues.map(
+      (asked) => this.#engine.queues.get(asked.name)?.outlook(asked, now) ?? { kind: "unknown" },
+    );
   }
 
   diagnostics(): Diagnostics {
