@@ -174,15 +174,24 @@ describe.each(KINDS)("%s", (kind) => {
     }
   });
 
-  shared("delete and clear leave none, and bring back no earlier one", async () => {
+  shared("a delete leaves none, and brings back no earlier one", async () => {
     const { jobs, mails, endOf } = open();
-    for (const remove of [() => jobs.delete(mails, "m"), () => jobs.clear(mails, { state: "delayed" })]) {
-      await jobs.enqueue(mails, "hello", { id: "m", ...LATER });
-      await jobs.cancel(mails, "m");
-      await enqueueWhenIdsAreFree(jobs, mails, [{ body: "hello", id: "m", ...LATER }]);
-      await remove();
-      expect(await endOf("m")).toBeUndefined();
-    }
+    await jobs.enqueue(mails, "hello", { id: "m", ...LATER });
+    await jobs.cancel(mails, "m");
+    await enqueueWhenIdsAreFree(jobs, mails, [{ body: "hello", id: "m", ...LATER }]);
+    await jobs.delete(mails, "m");
+    expect(await endOf("m")).toBeUndefined();
+  });
+
+  shared("a clear leaves none, and only a clear of results removes the others", async () => {
+    const { jobs, mails, endOf } = open();
+    for (const id of ["cancelled", "cleared"]) await jobs.enqueue(mails, "hello", { id, ...LATER });
+    await jobs.cancel(mails, "cancelled");
+    await jobs.clear(mails, { state: "delayed" });
+    expect(await endOf("cleared")).toBeUndefined();
+    expect((await endOf("cancelled")).outcome).toBe("cancelled");
+    await jobs.clear(mails, { state: "done" });
+    expect(await endOf("cancelled")).toBeUndefined();
   });
 
   shared("a customer neither sees nor deletes another's record", async () => {

@@ -119,7 +119,7 @@ export class JobEnds {
     if (record !== undefined) await this.#queue.writeRecords([deletionOf(record)], []);
   }
 
-  /** The same, if the deleted jobs' ids are unknown. */
+  /** Call when the queue's results are cleared. */
   async forgetAll(): Promise<void> {
     if (this.#keepDone === false) return;
     for (let cursor: string | undefined = ""; cursor !== undefined;)
