@@ -38,6 +38,7 @@ import type {
 import { absentError, closedError } from "../kit/checked_queue.ts";
 import { ALL_STATES, BrokerError, BrokerRefusedError, UNFINISHED } from "../kit/core.ts";
 import { markExpired } from "../kit/expiry.ts";
+import { joinCalls } from "../kit/joined_calls.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { type Outcome, toEnqueued } from "../kit/outcomes.ts";
@@ -59,7 +60,6 @@ import {
   VANISHED,
 } from "./connection/data_loss.ts";
 import { describeFull, KEY_FULL, missingRights, RequestFailure } from "./connection/errors.ts";
-import { joinCalls } from "./connection/joined_calls.ts";
 import { PermissionCheck } from "./connection/permissions.ts";
 import { MAX_STEP_JOBS, MAX_STEPS, type ScriptCaller } from "./connection/steps.ts";
 import type { RedisClient } from "./connection/transport.ts";
@@ -341,8 +341,12 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async forget(id: string): Promise<boolean> {
-    return (await this.#run("forget", FORGET, [id]))[1] === 1;
+    return (await this.#forgetTogether(id)) === 1;
   }
+
+  readonly #forgetTogether = joinCalls(MAX_STEP_JOBS, async (ids: readonly string[]) =>
+    (await this.#run("forget", FORGET, [...ids])).slice(1),
+  );
 
   async signal(
     id: string,

@@ -65,7 +65,7 @@ import { deliverMessages, dropMessages } from "./messages/deliver.ts";
 import { changeGroup, groupHolding, listGroups } from "./messages/groups.ts";
 import { signalJob } from "./messages/signals.ts";
 import { wholeMs } from "./tables/clock.ts";
-import { clearDone, countDone, forgetDone } from "./tables/done.ts";
+import { clearDone, countDone, forgetDone, purgeDone } from "./tables/done.ts";
 import { addToHistory, historyOf } from "./tables/history.ts";
 import { oversizedIn, type SmallerVerdict, smallerVerdicts } from "./tables/oversized.ts";
 import { readRecords, recordSummary, writeRecords } from "./tables/records.ts";
@@ -327,6 +327,10 @@ export class SqliteQueue implements BrokerQueue {
       return found;
     });
     return found !== undefined;
+  }
+
+  async purge(): Promise<void> {
+    await this.#slices("purge").all(Infinity, purgeDone);
   }
 
   async runNow(id: string): Promise<JobState | undefined> {

@@ -47,6 +47,8 @@ export function lateWritesMs(broker: Pick<Broker, "capabilities">): number {
 export interface Owner {
   /** The stored id of the job. Unset if the pages are known to be of no more use. */
   readonly job?: string | undefined;
+  /** The marks of the keys that the job belongs to, by which an erase finds the pages. See `key_marks.ts`. */
+  readonly marks?: string | undefined;
   /** When the first page was written, in Unix milliseconds. */
   readonly at: number;
   /** At least this many pages exist. They can be deleted without reading them. */

@@ -7,6 +7,7 @@
 import type { FullQueue, JobRef, MovedJob, RecordPage } from "../broker.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 import { UnreadableJournalError } from "../job/journal_faults.ts";
+import { marksForChildren } from "../job/key_marks.ts";
 import {
   deletePages,
   FIRST_SWEEP_MS,
@@ -66,8 +67,9 @@ export async function withPages<T>(
   arrive: () => Promise<T>,
 ): Promise<T> {
   const [from, to] = [new ScheduleStore(source, platform), new ScheduleStore(target, platform)];
-  const runs = jobs.filter(isRun).flatMap(({ id, saved }) => {
-    const owner = { job: id, at: Math.floor(platform.wallNow()) };
+  const runs = jobs.filter(isRun).flatMap(({ id, key, saved }) => {
+    const marks = marksForChildren({ id, key }) || undefined;
+    const owner = { job: id, marks, at: Math.floor(platform.wallNow()) };
     return [...pagesOfRun(readSaved(saved))].flatMap(([run, pages]) =>
       pages > 0 ? { run, pages, owner } : [],
     );

@@ -3,8 +3,10 @@
  *
  * @module
  */
+
 import { type Delivery, type JobState, supports, type Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
+import { marksForChildren } from "../job/key_marks.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Ending } from "../job/running/outcome.ts";
 import { lineStart, type Overrun, readSaved } from "../job/saved.ts";
@@ -64,6 +66,7 @@ export class RunStore {
     this.outbox = new RunOutbox(context, delivery);
     this.text = new RunText(readSaved(delivery.saved), delivery.saved, {
       jobId: delivery.id,
+      marks: marksForChildren(delivery) || undefined,
       canAppend: supports(broker, "append"),
       roomBytes: maxJobBytes === undefined ? Infinity : maxJobBytes - byteLength(delivery.body),
       now: () => Math.floor(platform.wallNow()),

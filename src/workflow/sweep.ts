@@ -167,17 +167,17 @@ async function review(
   record: QueueRecord,
   isMoving: boolean,
 ): Promise<[Owner, number]> {
-  const { job: id = "", at, pages, wasMissed } = readOwner(record);
+  const { job: id = "", at, pages, marks, wasMissed } = readOwner(record);
   const run = runOf(record);
   const job = await send("find", () => queue.find(id));
   const owned = pagesOfRun(readSaved(job?.saved));
   // Two jobs can share an id, and the lookup shows only one of them.
   if (job === undefined || (job.state === "done" && !owned.has(run)))
     return wasMissed && !isMoving
-      ? [{ at, pages }, 0]
-      : [{ job: id, at, pages, wasMissed: true }, FIRST_SWEEP_MS];
+      ? [{ at, pages, marks }, 0]
+      : [{ job: id, at, pages, marks, wasMissed: true }, FIRST_SWEEP_MS];
   const gapMs = Math.min(now - at, LONGEST_GAP_MS, (job.doneAt ?? Infinity) + keepDoneMs - now);
-  return [{ job: id, at, pages: owned.get(run) ?? pages }, Math.max(FIRST_SWEEP_MS, Math.ceil(gapMs))];
+  return [{ job: id, at, pages: owned.get(run) ?? pages, marks }, Math.max(FIRST_SWEEP_MS, Math.ceil(gapMs))];
 }
 
 /** Call after the jobs of these states were cleared. */

@@ -50,6 +50,8 @@ interface Fields extends Omit<Saved, "journal" | "output"> {
 
 interface TextDeps {
   readonly jobId: string;
+  /** See `Owner.marks`. */
+  readonly marks?: string | undefined;
   readonly canAppend: boolean;
   /** The most bytes of the saved text. */
   readonly roomBytes: number;
@@ -261,7 +263,7 @@ export class RunText {
   #writeOwner(id: string, owner: Owner, dueInMs: number): void {
     const name = ownerName(id);
     const version = owner.job === undefined ? "gone" : "new";
-    this.put({ name, version, value: JSON.stringify(owner), dueInMs });
+    this.put({ name, version, value: JSON.stringify({ ...owner, marks: this.#deps.marks }), dueInMs });
   }
 
   /** Adds a record to the next save or verdict. */

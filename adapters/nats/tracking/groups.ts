@@ -4,7 +4,7 @@
  * @module
  */
 import type { FollowUp, GroupQuery, NewJob, StoredGroup } from "../../../src/broker.ts";
-import { isOtherKey } from "../../kit/core.ts";
+import { allEnded, isOtherKey } from "../../kit/core.ts";
 import { applyMessages, type GroupMessage, type GroupRecord, storedGroupOf } from "../../kit/groups.ts";
 import { batched } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
@@ -103,6 +103,15 @@ export class Groups {
     return true;
   }
 
+  /** Finishes the effects of clients that died. One may remove the copy of a cancelled group's pending job. */
+  async finishAll(api: JetStreamApi): Promise<void> {
+    const { store } = this.#queue;
+    for await (const page of store.pages<GroupState>(api, `${GROUP}.*`)) {
+      const entries = await withoutRevived(api, store, page, isLive);
+      await allEnded(entries.map((entry) => this.#finish(api, entry)));
+    }
+  }
+
   async #read(api: JetStreamApi, ids: readonly string[]): Promise<GroupState[]> {
     const { store } = this.#queue;
     const reading = Promise.all(ids.map((id) => store.read<GroupState>(api, keyOf(id))));
@@ -174,7 +183,12 @@ export class Groups {
     const { key, value } = entry;
     if (value.outbox === undefined) return;
     await this.#carryOut(api, { queue: name, key }, value.outbox);
-    await store.update(api, key, (state) => state?.outbox && withoutEffects(state, value.outbox), entry);
+    const finished = (state: GroupState | undefined): GroupState | undefined => {
+      const next = state?.outbox && withoutEffects(state, value.outbox);
+      // Otherwise this copy of the pending job would outlast the job's deletion.
+      return next && { ...next, completed: next.outbox && next.completed };
+    };
+    await store.update(api, key, finished, entry);
   }
 }
 

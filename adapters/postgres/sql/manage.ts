@@ -305,6 +305,18 @@ begin
   if not _args ? 'isWithin' then perform eddy.trim_kept(_queue.n, null, _now); end if;
 end $$;
 
+-- The same for several ids, with a reply for each. It locks them in the order of their ids.
+create or replace function eddy.forget_all(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
+begin
+  select json_agg(was_kept order by at) into reply from (
+    select at, eddy.forget(_name, jsonb_build_object('id', id, 'isWithin', true))::boolean as was_kept
+    from jsonb_array_elements_text(_args->'ids') with ordinality ids (id, at) order by id, at) forgotten;
+  if reply like '%true%' and not _args ? 'isWithin' then
+    perform eddy.trim_kept((eddy.queue(_name)).n, null, eddy.clock());
+  end if;
+end $$;
+
 -- Makes delayed jobs and dead letters ready, in this order and behind all others.
 create or replace function eddy.revive(_queue eddy.queues, _places bigint[], _now bigint) returns void
 language plpgsql as $$

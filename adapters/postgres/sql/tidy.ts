@@ -28,6 +28,18 @@ begin
   end loop;
 end $$;
 
+-- Deletes a queue's expired results now. Returns true if more may be left.
+create or replace function eddy.purge(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
+declare
+  _queue eddy.queues := eddy.queue(_name);
+  _now bigint := eddy.clock();
+  _count int := (select count(*) from (select from ${expiredIn("_queue.n")} limit ${MAX_SWEPT}) expired);
+begin
+  if _count > 0 then perform eddy.trim_kept(_queue.n, null, _now); end if;
+  reply := to_json(_count = ${MAX_SWEPT});
+end $$;
+
 -- Claims call this by the clock, so that a quiet database is cleaned too. The floor is found anew, in case
 -- someone has put a job below it.
 create or replace function eddy.sweep(_queue eddy.queues, _now bigint) returns void language plpgsql as $$

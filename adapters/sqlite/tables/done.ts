@@ -92,3 +92,8 @@ export function clearDone(tables: Tables, last: number, now: number, rows: numbe
   const get = (n: number) => rememberEnded(tables, sql.clearDone.get(n), now);
   return inSlice(sql.doneUpTo.all(queue, last, rows), { get });
 }
+
+/** Like `clearDone`, for the expired jobs. `trimDone` reaches them only when another job is kept. */
+export function purgeDone({ sql, queue }: Tables, now: number, rows: number): number {
+  return inSlice(sql.expiredDone.all(queue, now, rows), sql.clearDone);
+}

@@ -357,6 +357,9 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     doneUpTo: plain(
       "SELECT n AS seq FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? AND place <= ? ORDER BY place LIMIT ?",
     ),
+    expiredDone: plain(
+      "SELECT n AS seq FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? AND until <= ? LIMIT ?",
+    ),
     clearDone: plain(
       "DELETE FROM eddy_done WHERE n = ? RETURNING id, known_until, length(CAST(body AS BLOB)) AS bytes",
     ),

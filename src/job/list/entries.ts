@@ -15,6 +15,7 @@ import { type Delivery, type NewJob, PARENT_HEADER, type QueueRecord } from "../
 import { LISTED_HEADER, TAGS_HEADER } from "../../define/checked.ts";
 import { shownId, storedId } from "../../names.ts";
 import { hashOf } from "../../util/hash.ts";
+import { marksIn } from "../key_marks.ts";
 import type { Listing } from "../saved_run.ts";
 import type { Status } from "../status.ts";
 import { isWaiting, type RunFilter } from "./types.ts";
@@ -86,10 +87,19 @@ export function facetsOf({ state, tag, key, notUndone }: Facets): string[] {
   );
 }
 
+/** Returns the name prefix for the children that have this mark of a key above them. */
+export function facetOfMark(mark: string): string {
+  return `list:below-${mark.slice(1)}:`;
+}
+
 /** Returns the entry's record, and then its pointers. */
 export function recordsOf(entry: RunEntry): QueueRecord[] {
   const { place, version, tags, changedAt, expiresAt } = entry;
-  const facets = new Set([...facetsOf(entry), ...tags.flatMap((tag) => facetsOf({ tag }))]);
+  const facets = new Set([
+    ...facetsOf(entry),
+    ...tags.flatMap((tag) => facetsOf({ tag })),
+    ...marksIn(entry.id).map(facetOfMark),
+  ]);
   const pointers = [...facets].map((facet) => facet + place);
   if (expiresAt !== undefined)
     pointers.push(RUN_ENDS_PREFIX + digits(changedAt, TIME_DIGITS) + reversed(place));

@@ -9,6 +9,7 @@ import type { FailedJob } from "../../define/failed_job.ts";
 import { isTextTooDeep } from "../../define/json.ts";
 import { shownId } from "../../names.ts";
 import { inheritedFrom, storedHeaders } from "../enqueue/headers.ts";
+import { marksIn } from "../key_marks.ts";
 import type { JobContext } from "./job_context.ts";
 
 /** The verdicts of a whole claim can share a request, each with its copy of a body. */
@@ -35,7 +36,8 @@ export function withFailureJob<V extends Verdict>(
     headers: storedHeaders(inheritedFrom(delivery, options) ?? {}, "for a failure job"),
     priority: "normal",
     delayMs: 0,
-    dedupe: false,
+    // On NATS, a job without a key or an id of its own has no record, so an erase could not delete it.
+    dedupe: key !== undefined || marksIn(id).length > 0,
   } as const;
   const followUp = { queue: onFailure.name, job, dedupeWindowMs: onFailure.dedupeWindowMs };
   return { ...verdict, enqueue: [...(verdict.enqueue ?? []), followUp] };

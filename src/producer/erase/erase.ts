@@ -16,15 +16,18 @@ import { hashOf } from "../../util/hash.ts";
 import { fullTargets } from "../../workflow/list/list.ts";
 import { actOnPage, isInBacklog } from "../bulk.ts";
 import { eraseJobs } from "./jobs.ts";
+import { erasePages } from "./pages.ts";
 import {
   adoptSchedules,
   eraseEnds,
   eraseEntries,
+  eraseEntriesOfChildren,
   eraseGroupIds,
   eraseKeptMessages,
   erasePause,
   eraseSchedules,
   eraseSettings,
+  purge,
 } from "./records.ts";
 import type { Erasure, Step, StepResult } from "./step.ts";
 
@@ -43,7 +46,7 @@ const PHASES = {
   release: [erasePause, eraseKeptMessages],
   search: [eraseSchedules, ...JOB_STEPS],
   name: [eraseSchedules, ...JOB_STEPS],
-  tidy: [eraseEntries, eraseGroupIds, eraseSettings, eraseEnds],
+  tidy: [purge, erasePages, eraseEntries, eraseEntriesOfChildren, eraseGroupIds, eraseSettings, eraseEnds],
 } as const satisfies Record<string, readonly Step[]>;
 
 const MAX_SEARCHES = 6;

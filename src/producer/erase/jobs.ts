@@ -12,14 +12,12 @@ import { readSaved } from "../../job/saved.ts";
 import { parentOf } from "../../job/waits/answers.ts";
 import { shownId } from "../../names.ts";
 import { directly, RUNS_PER_WRITE } from "../../workflow/list/outside_changes.ts";
-import { deleteListed } from "../../workflow/list/removal.ts";
+import { deleteListed, REQUESTS_PER_RUN } from "../../workflow/list/removal.ts";
 import { mayBeRun } from "../cancel.ts";
 import { belongsTo, findOwned, isAlert } from "./ownership.ts";
-import { type Erasure, pageRequests, type StepResult } from "./step.ts";
+import { type Erasure, pageRequests, REQUESTS_FOR_PAGES, type StepResult } from "./step.ts";
 
 const JOBS_PER_PAGE = 200;
-/** Deleting the pages of a journal or a stream takes about this many requests. */
-const REQUESTS_FOR_PAGES = 5;
 
 const KEPT = {
   running: "the run has not ended. A worker or a drain has to finish its cancel",
@@ -64,7 +62,8 @@ function affordable(target: FullTarget, jobs: readonly PeekedJob[]): readonly Pe
   let left = pageRequests(target);
   const end = jobs.findIndex((job) => {
     if (left <= 0) return true;
-    left -= Number(job.state === "done") + Number(parentOf(job) !== undefined);
+    if (mayBeRun(target, job)) left -= REQUESTS_PER_RUN / RUNS_PER_WRITE;
+    if (parentOf(job) !== undefined) left -= 1;
     if (hasPages(job)) left -= REQUESTS_FOR_PAGES;
     return false;
   });

@@ -16,7 +16,7 @@ const FIRST_JOBS = 200;
 const TEXT = String.raw`"(?:[^"\\\p{Cc}]|\\["\\])*"`;
 /** Matches the start of a `FailedJob`, with the id and the key of the job that has failed. */
 const ALERT = new RegExp(String.raw`^\{"queue":${TEXT},"id":(${TEXT})(?:,"key":(${TEXT}))?,"at":\d+,`, "u");
-const ALERT_START = { withBodies: true, bodyBytes: 1_000 } as const;
+const ALERT_START = { withBodies: true, bodyBytes: 1_000, inAnyOrder: true } as const;
 
 interface OwnedJobs {
   /** Their bodies may be cut. */
@@ -33,14 +33,17 @@ export async function findOwned(
   limit: number,
 ): Promise<OwnedJobs> {
   const { queue } = target;
-  let found = await queue.peek(state, FIRST_JOBS, ALERT_START);
-  let isUnsure = false;
-  if (found.length === FIRST_JOBS) {
-    const most = maxListed(target);
-    const alerts = found.some(isAlert) ? await queue.peek(state, most + 1, ALERT_START) : [];
-    isUnsure = alerts.length > most;
-    const search = (text: string): Promise<PeekedJob[]> => searchOwned(target, state, key, text, limit);
-    found = [...(await search(key)), ...(await search(keyMark(key))), ...alerts];
+  const first = await queue.peek(state, FIRST_JOBS, ALERT_START);
+  let [found, isUnsure] = [first, false];
+  if (first.length === FIRST_JOBS) {
+    // Each of these may read the whole state, so the next one waits until the page has room.
+    found = await searchOwned(target, state, key, key, limit);
+    if (found.length < limit)
+      found = [...found, ...(await searchOwned(target, state, key, keyMark(key), limit))];
+    if (found.length < limit && first.some(isAlert)) {
+      const alerts = await queue.peek(state, maxListed(target) + 1, ALERT_START);
+      [found, isUnsure] = [[...found, ...alerts], alerts.length > maxListed(target)];
+    }
   }
   const owned = new Map(found.filter(belongsTo(key)).map((job) => [job.ref ?? identityOf(job), job]));
   return { jobs: [...owned.values()].slice(0, limit), isUnsure };
@@ -54,7 +57,7 @@ async function searchOwned(
   search: string,
   limit: number,
 ): Promise<PeekedJob[]> {
-  const options = { search, isKey: search === key, withBodies: false, inFewRequests: true };
+  const options = { search, isKey: search === key, withBodies: false, inFewRequests: true, inAnyOrder: true };
   for (let asked = limit; ; asked *= 8) {
     const jobs = await queue.peek(state, asked, options);
     const owned = jobs.filter(belongsTo(key));

@@ -4,11 +4,11 @@
  * @module
  */
 
-import type { QueueRecord } from "../../broker.ts";
 import type { FullTarget } from "../../job/control_target.ts";
 import { forgetEndsPage } from "../../job/ends/records.ts";
 import { GROUP_IDS, readGroupId } from "../../job/groups/id_records.ts";
-import { AFTER_ALL_PLACES, facetsOf } from "../../job/list/entries.ts";
+import { keyMark, marksIn } from "../../job/key_marks.ts";
+import { AFTER_ALL_PLACES, facetOfMark, facetsOf, type RunEntry } from "../../job/list/entries.ts";
 import { hasEnded } from "../../job/list/types.ts";
 import { resumeKey } from "../../job/paused_keys/changes.ts";
 import { readPauses } from "../../job/paused_keys/store.ts";
@@ -21,7 +21,7 @@ import { scan } from "../../workflow/list/list.ts";
 import { directly, RUNS_PER_WRITE, unlist } from "../../workflow/list/outside_changes.ts";
 import { forgetActions } from "../repeated_actions.ts";
 import { belongsTo } from "./ownership.ts";
-import { pageRequests, type Step } from "./step.ts";
+import { pageRequests, readPage, type Step, type StepResult } from "./step.ts";
 
 const DECLARED = "your code declares this schedule, so it would come back. Remove it there";
 /** A change of the messages that are kept for one run takes this many requests. */
@@ -91,14 +91,36 @@ export const erasePause: Step = async ({ key }, target) => {
   return {};
 };
 
-/** Deletes the entries that the list of runs still has, although their runs have expired. */
-export const eraseEntries: Step = async ({ key }, { queue, isWorkflow }, place) => {
+/** Deletes the entries that the list of runs still has, although their runs are gone. */
+export const eraseEntries: Step = ({ key }, target, place) =>
+  unlistEnded(target, key, facetsOf({ key: shownId(key) }), place);
+
+export const eraseEntriesOfChildren: Step = ({ key }, target, place) =>
+  unlistEnded(target, key, [facetOfMark(keyMark(key))], place);
+
+async function unlistEnded(
+  { queue, isWorkflow }: FullTarget,
+  key: string,
+  facets: readonly string[],
+  place: string,
+): Promise<StepResult> {
   if (isWorkflow === false) return {};
-  const range = { after: place, before: AFTER_ALL_PLACES, limit: RUNS_PER_WRITE };
-  const { entries, reach } = await scan(queue, facetsOf({ key: shownId(key) }), range);
+  const { entries, reach } = await scan(queue, facets, {
+    after: place,
+    before: AFTER_ALL_PLACES,
+    limit: RUNS_PER_WRITE,
+  });
+  const isOwn = (entry: RunEntry): boolean =>
+    entry.key === shownId(key) || marksIn(entry.id).includes(keyMark(key));
   // A run that the app has enqueued since the last search keeps its entry.
-  const ended = entries.filter((entry) => entry.key === shownId(key) && hasEnded(entry.state));
+  const ended = entries.filter((entry) => isOwn(entry) && hasEnded(entry.state));
   return { next: ended.length === 0 || (await unlist(queue, ended)) ? reach : place };
+}
+
+/** Deletes the expired results and cancelled jobs that the broker hides, but still stores. */
+export const purge: Step = async ({ key }, { queue }) => {
+  await queue.purge?.(key);
+  return {};
 };
 
 /** Frees the ids of the key's groups. */
@@ -121,13 +143,3 @@ export const eraseSettings: Step = async ({ key }, target) => {
 /** Deletes the records of the key's cancelled and expired jobs. */
 export const eraseEnds: Step = async ({ key }, { queue, isWorkflow }, place) =>
   isWorkflow ? {} : { next: await forgetEndsPage(queue, key, place) };
-
-async function readPage(
-  { queue }: FullTarget,
-  range: { readonly after: string; readonly before: string; readonly limit?: number },
-  place: string,
-): Promise<{ readonly records: readonly QueueRecord[]; readonly next: string | undefined }> {
-  const after = place.startsWith(range.after) ? place : range.after;
-  const { records, hasMore } = await queue.readRecords({ kind: "range", ...range, after });
-  return { records, next: hasMore ? records.at(-1)?.name : undefined };
-}

@@ -3,8 +3,12 @@
  *
  * @module
  */
+import type { QueueRecord } from "../../broker.ts";
 import type { FullTarget } from "../../job/control_target.ts";
 import type { BulkRefusal } from "../../job/list/types.ts";
+
+/** Deleting the pages of a journal or a stream takes about this many requests. */
+export const REQUESTS_FOR_PAGES = 5;
 
 export interface Erasure {
   /** In its stored form. */
@@ -30,4 +34,14 @@ export type Step = (erasure: Erasure, target: FullTarget, place: string) => Prom
 /** Returns how many requests a page may spend on single jobs or records. */
 export function pageRequests({ platform }: FullTarget): number {
   return Math.min(200, Math.ceil(platform.limits.requests / 5));
+}
+
+export async function readPage(
+  { queue }: FullTarget,
+  range: { readonly after: string; readonly before: string; readonly limit?: number },
+  place: string,
+): Promise<{ readonly records: readonly QueueRecord[]; readonly next: string | undefined }> {
+  const after = place.startsWith(range.after) ? place : range.after;
+  const { records, hasMore } = await queue.readRecords({ kind: "range", ...range, after });
+  return { records, next: hasMore ? records.at(-1)?.name : undefined };
 }

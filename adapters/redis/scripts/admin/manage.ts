@@ -39,20 +39,25 @@ return {'ok'}
 `,
 );
 
-/** Deletes a job that is kept as done. Arguments: generation; its id. Reply: `ok`, and 1 if it existed. */
+/** Deletes jobs that are kept as done. Arguments: generation; the ids. Reply: `ok`, and 1 or 0 for each. */
 export const FORGET = script(
   [],
   lua`
-local id = arg()
-local keys = {PREFIX .. 'done:' .. id, PREFIX .. 'ended:' .. id}
-if call('EXISTS', keys[1]) == 0 then return {'ok', 0} end
-if (tonumber((try('GET', id_key(state, id)))) or 1) < 1 then
-  add_pair(keys, id_key(state, id), holder_key(state, id))
+local reply = {'ok'}
+for id in arg do
+  local keys = {PREFIX .. 'done:' .. id, PREFIX .. 'ended:' .. id}
+  local exists = call('EXISTS', keys[1])
+  if exists == 1 then
+    if (tonumber((try('GET', id_key(state, id)))) or 1) < 1 then
+      add_pair(keys, id_key(state, id), holder_key(state, id))
+    end
+    must({'UNLINK', unpack(keys)})
+    -- Readers skip an entry that stays behind.
+    write({'ZREM', DONE, id})
+  end
+  reply[#reply + 1] = exists
 end
-must({'UNLINK', unpack(keys)})
--- Readers skip an entry that stays behind.
-write({'ZREM', DONE, id})
-return {'ok', 1}
+return reply
 `,
 );
 

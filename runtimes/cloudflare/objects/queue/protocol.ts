@@ -37,7 +37,7 @@ export interface CallDepth {
 export interface ObjectCall extends CallDepth {
   readonly queue: string;
   readonly settings: QueueSettings;
-  readonly verb: ObjectVerb | keyof typeof NEWER_VERBS | "deleteScratch";
+  readonly verb: ObjectVerb | keyof typeof NEWER_VERBS | "deleteScratch" | "forgetMany";
   readonly args: readonly unknown[];
 }
 

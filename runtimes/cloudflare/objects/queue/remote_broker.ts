@@ -6,6 +6,7 @@
  */
 
 import { checkedQueue } from "../../../../adapters/kit/checked_queue.ts";
+import { joinCalls } from "../../../../adapters/kit/joined_calls.ts";
 import { ALL_BUT_WAITS } from "../../../../adapters/kit/offers.ts";
 import { type QueueMethods, wrapQueue } from "../../../../adapters/kit/wrap_queue.ts";
 import { OBJECT_BROKER } from "../../../../adapters/sqlite/connection/durable_object_driver.ts";
@@ -145,6 +146,12 @@ function objectQueue(
     open: async () => {
       remote.memo = (await call("open", [])) as string | undefined;
     },
+    // An object that still has the code of the previous release knows only the verb for one job.
+    forget: joinCalls(remote.limits.maxBatch, async (ids: readonly string[]) =>
+      ids.length > 1
+        ? ((await call("forgetMany", [...ids])) as boolean[])
+        : [await remote.forget(ids[0] as string)],
+    ),
     claim: (request) => remote.claim(sendable(request)),
     settle: (settle) => remote.settle(settle.map(slim)),
     exchange: ({ settle, claim, ...others }) =>

@@ -99,13 +99,16 @@ export class ObjectQueues {
 
   /** Carries out a call from a `DurableObjectBroker`. Never rejects. */
   async answer(call: ObjectCall): Promise<ObjectAnswer> {
-    const verb = (Reflect.get(NEWER_VERBS, call.verb) ?? call.verb) as ObjectVerb | "deleteScratch";
+    const named = call.verb === "forgetMany" ? "forget" : call.verb;
+    const verb = (Reflect.get(NEWER_VERBS, named) ?? named) as ObjectVerb | "deleteScratch";
     try {
       if (verb === "deleteScratch" || !VERBS.has(verb))
         throw new RangeError(
           "Cannot call the queue's Durable Object: its verb is unknown; deploy the same version of Eddy everywhere",
         );
       const queue = await this.#open(call.queue, call.settings);
+      if (call.verb === "forgetMany")
+        return { ok: true, value: await Promise.all(call.args.map((id) => queue.forget?.(id as string))) };
       if (verb === "watchJob")
         return { ok: true, value: await serveWatch(queue, this.#sockets, call.args as WatchArguments) };
       const value = await (queue[verb] as (...args: unknown[]) => Promise<unknown>).apply(queue, [
