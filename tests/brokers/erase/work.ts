@@ -49,7 +49,10 @@ async function addWork(shop, key) {
   const later = { delay: "1h" };
   const member = (kind, body = {}, options = {}) => ({ body: bodyOf(key, kind, body), key, ...options });
   const group = (kind, members) =>
-    jobs.enqueueMany(tasks, members, { whenDone: jobFor(mails, bodyOf(key, kind), optionsOf(key, kind)) });
+    jobs.enqueueMany(tasks, members, {
+      whenDone: jobFor(mails, bodyOf(key, kind), optionsOf(key, kind)),
+      ...(kind !== "heldUpFinal" && { id: `${idOf(kind)}-group` }),
+    });
   const bytes = (kind) => Uint8Array.of(255, ...new TextEncoder().encode(marker(key, kind, "body")));
   const inTurn = async (...steps) => {
     for (const step of steps) await step();
@@ -72,6 +75,7 @@ async function addWork(shop, key) {
     () => add(mails, "retrying", "delayed", { does: "retries" }),
     () => add(mails, "failed", "dead", { does: "fails" }),
     () => add(mails, "done", "done"),
+    () => add(mails, "cancelled", "delayed", {}, later).then(() => jobs.cancel(mails, idOf("cancelled"))),
     () => add(tasks, "progressed", "done"),
     () => add(tasks, "streamed", "done"),
     () => jobs.enqueue(tasks, bodyOf(key, "chained", { does: "chains" }), { key }),
