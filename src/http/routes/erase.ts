@@ -42,11 +42,7 @@ export function eraseRoute({ registry, producer, coversUndeclared }: EraseRouteO
     assertNoParameters(c, "The key is JSON in the request's body");
     const { key, cursor } = await jsonOptionsOf(c.req.raw, ERASE_OPTIONS);
     if (!isFullBroker(registry.broker)) throw notSupported(registry.broker, "erase");
-    const targets = await open();
-    const page = await erasePage(targets, key, cursor).catch(refuseOption);
-    // A queue may have been created meanwhile. Before the last page, that makes the erase begin again.
-    const hasMissedQueue = page.cursor === undefined && (await open()).length > targets.length;
-    return c.json(hasMissedQueue ? { ...page, isIncomplete: true } : page);
+    return c.json(await erasePage(await open(), open, key, cursor).catch(refuseOption));
   });
   refuseOtherMethods(routes, "/erase", CHANGE_METHODS);
   return routes;

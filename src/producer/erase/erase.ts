@@ -16,7 +16,7 @@ import { hashOf } from "../../util/hash.ts";
 import { fullTargets } from "../../workflow/list/list.ts";
 import { actOnPage, isInBacklog } from "../bulk.ts";
 import { eraseJobs } from "./jobs.ts";
-import { erasePages } from "./pages.ts";
+import { eraseJournalPages } from "./pages.ts";
 import {
   adoptSchedules,
   eraseEnds,
@@ -46,7 +46,15 @@ const PHASES = {
   release: [erasePause, eraseKeptMessages],
   search: [eraseSchedules, ...JOB_STEPS],
   name: [eraseSchedules, ...JOB_STEPS],
-  tidy: [purge, erasePages, eraseEntries, eraseEntriesOfChildren, eraseGroupIds, eraseSettings, eraseEnds],
+  tidy: [
+    purge,
+    eraseJournalPages,
+    eraseEntries,
+    eraseEntriesOfChildren,
+    eraseGroupIds,
+    eraseSettings,
+    eraseEnds,
+  ],
 } as const satisfies Record<string, readonly Step[]>;
 
 const MAX_SEARCHES = 6;
@@ -78,9 +86,13 @@ const CURSOR = new RegExp(
 const CURSOR_HELP = "the cursor of an earlier page";
 export const ERASE_CURSOR = v.optional(v.pipe(v.string(CURSOR_HELP), v.regex(CURSOR, CURSOR_HELP)));
 
-/** @param given are all queues of the app. */
+/** Returns all queues of the app. */
+export type OpenAll = () => Promise<readonly ControlTarget[]>;
+
+/** @param given is what `open` has returned. */
 export async function erasePage(
   given: readonly ControlTarget[],
+  open: OpenAll,
   key: string,
   cursor: string | undefined,
 ): Promise<BulkPage> {
@@ -95,7 +107,9 @@ export async function erasePage(
   do {
     const [result, next] = await (progress.phase === "stop" ? stop : takeStep)(erasure, progress);
     all = withPage(all, result);
-    if (next === undefined) return all;
+    // The app's first alert may have created its queue meanwhile.
+    if (next === undefined)
+      return (await open()).length > given.length ? { ...all, isIncomplete: true } : all;
     progress = next;
   } while (broker.requests < lastRequest && platform.wallNow() < endsAt);
   return { ...all, cursor: cursorOf(progress) };

@@ -9,7 +9,7 @@ import { deletePages, lateWritesMs, OWNERS, type Owner } from "../../job/pages.t
 import { belongsTo } from "./ownership.ts";
 import { pageRequests, REQUESTS_FOR_PAGES, readPage, type Step } from "./step.ts";
 
-export const erasePages: Step = async ({ key }, target, place) => {
+export const eraseJournalPages: Step = async ({ key }, target, place) => {
   const { queue, broker, isWorkflow } = target;
   if (isWorkflow === false) return {};
   const { records, next } = await readPage(target, OWNERS, place);

@@ -5,7 +5,6 @@
  * @module
  */
 import * as v from "valibot";
-import type { ControlTarget } from "../../job/control_target.ts";
 import { ID } from "../../job/enqueue/new_jobs.ts";
 import { type BulkPage, type BulkResult, withPage } from "../../job/list/types.ts";
 import { HOLD_MS, setHold } from "../../job/paused_keys/holds.ts";
@@ -15,7 +14,7 @@ import { callable, options, validate } from "../../util/validate.ts";
 import { fullTargets } from "../../workflow/list/list.ts";
 import { directly } from "../../workflow/list/outside_changes.ts";
 import type { BulkOptions } from "../run_queries.ts";
-import { ERASE_CURSOR, erasePage } from "./erase.ts";
+import { ERASE_CURSOR, erasePage, type OpenAll } from "./erase.ts";
 
 export interface EraseQuery {
   /** The whole key of the jobs to erase. */
@@ -30,11 +29,7 @@ const OPTIONS = options({
 /** A call begins no further page after this share of an invocation's requests. */
 const SHARE_OF_REQUESTS = 0.2;
 
-export async function eraseAll(
-  open: () => Promise<readonly ControlTarget[]>,
-  query: EraseQuery,
-  given: BulkOptions,
-): Promise<BulkResult> {
+export async function eraseAll(open: OpenAll, query: EraseQuery, given: BulkOptions): Promise<BulkResult> {
   const { key } = validate(QUERY, query, "to erase a key");
   let { onProgress, cursor } = validate(OPTIONS, given, "to erase a key");
   const targets = fullTargets(await open());
@@ -48,15 +43,14 @@ export async function eraseAll(
   const stored = holds.find((hold) => hold.of === of && hold.until > platform.wallNow())?.progress;
   cursor ??= stored?.cursor;
   do {
-    const page = await erasePage(targets, key, cursor);
+    const page = await erasePage(targets, open, key, cursor);
     all = withPage(all, page);
     cursor = page.cursor;
     onProgress?.({ ...all, cursor });
   } while (cursor !== undefined && broker.requests < lastRequest);
   if (cursor === undefined) {
     if (stored !== undefined) await setHold(keeper, { of, until: 0 });
-    // The app's first alert has created its queue meanwhile.
-    return (await open()).length > targets.length ? { ...all, isIncomplete: true } : all;
+    return all;
   }
   await setHold(keeper, { of, until: platform.wallNow() + HOLD_MS, progress: { query: of, cursor } });
   return { ...all, isIncomplete: true };
