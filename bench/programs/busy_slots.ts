@@ -27,8 +27,6 @@ interface Backlog {
   /** The jobs are dealt out among so many keys. */
   readonly keys?: number;
   readonly limits?: object;
-  /** The slots that the limits let run at once. Default: all. */
-  readonly allowed?: number;
 }
 
 interface RanJob {
@@ -38,7 +36,6 @@ interface RanJob {
 }
 
 const UNEVEN = { slots: 8, ms: 100, isUneven: true };
-const LIMITED = { ...UNEVEN, slots: 10 };
 const ORDERED = { perKey: { ordered: true } };
 const CASES: Readonly<Record<string, Backlog>> = {
   "10 ms, 1 slot": { slots: 1, ms: 10 },
@@ -56,14 +53,6 @@ const CASES: Readonly<Record<string, Backlog>> = {
   "uneven, one key, perKey.running": { ...UNEVEN, keys: 1, limits: { perKey: { running: 8 } } },
   "uneven, 50 ordered keys": { ...UNEVEN, keys: 50, limits: ORDERED },
   "uneven, limits.running": { ...UNEVEN, limits: { running: 8 } },
-  "limited: 5 ordered keys": { ...LIMITED, allowed: 5, keys: 5, limits: ORDERED },
-  "limited: 3 keys, perKey.running 2": {
-    ...LIMITED,
-    allowed: 6,
-    keys: 3,
-    limits: { perKey: { running: 2 } },
-  },
-  "limited: running 4": { ...LIMITED, allowed: 4, limits: { running: 4 } },
   "20 ms, one ordered key, 1 slot": { slots: 1, ms: 20, keys: 1, limits: ORDERED },
   "10 ms, one key": { slots: 8, ms: 10, keys: 1 },
   "10 s, one key": { slots: 8, ms: 10_000, keys: 1 },
@@ -98,7 +87,7 @@ async function firstStart(app: App, key?: string): Promise<number> {
 }
 
 async function measure(setup: Setup, backlog: Backlog): Promise<Record<string, number>> {
-  const { slots, ms, isUneven, isCall, batchSize, keys, limits, allowed = slots } = backlog;
+  const { slots, ms, isUneven, isCall, batchSize, keys, limits } = backlog;
   const handler = batchSize ? { handler: "printedBatch", batchSize } : { handler: "printed" };
   const queues = { work: { ...handler, concurrency: slots, limits } };
   await using app = await deploy("queues_worker.ts", setup, { queues });
@@ -124,7 +113,7 @@ async function measure(setup: Setup, backlog: Backlog): Promise<Record<string, n
   const busyMs = ran.reduce((sum, job) => sum + Math.min(to, job.endedAt) - Math.max(from, job.startedAt), 0);
   const started = ran.filter(({ startedAt }) => startedAt >= from).length;
   return {
-    "busy slots, %": (100 * busyMs) / measuredMs / allowed,
+    "busy slots, %": (100 * busyMs) / measuredMs / slots,
     ...(isCall && { "calls a second": (1_000 * started) / measuredMs }),
     ...wait,
   };
