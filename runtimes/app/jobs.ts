@@ -179,7 +179,7 @@ export function jobsOn<Own extends Host>(
       onEnqueued,
       assertMayChange,
       owns,
-      queues: () => worker().queues.map(({ handler }) => handler.queue),
+      queues: () => (settings.hasWorker ? worker().queues.map(({ handler }) => handler.queue) : []),
       withOwnQueues,
       customer,
     });

@@ -34,9 +34,12 @@ import type { Erasure, Step, StepResult } from "./step.ts";
 /** A job that fails goes back from held to delayed. This order still finds it. */
 const STATES: readonly JobState[] = ["delayed", "ready", "held", "delayed", "dead", "done"];
 const JOB_STEPS = STATES.map(
-  (state): Step =>
-    (erasure, target, place) =>
-      eraseJobs(erasure, target, state, place),
+  (state, at): Step =>
+    async (erasure, target, place) => {
+      const result = await eraseJobs(erasure, target, state, place);
+      // Otherwise `refused` names each delayed job twice.
+      return STATES.includes(state, at + 1) ? { ...result, kept: [] } : result;
+    },
 );
 
 /** The steps of each phase, which every queue goes through in turn. The stop covers all queues by itself. */

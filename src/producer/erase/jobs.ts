@@ -21,6 +21,7 @@ const JOBS_PER_PAGE = 200;
 
 const KEPT = {
   running: "the run has not ended. A worker or a drain has to finish its cancel",
+  blocked: "the run is blocked, so its undos cannot run. Deploy code that matches it, or delete it by its id",
   failedUndo: "an undo of the run has failed. Resume the run, or delete it by its id",
   undoJob: "it follows from an undo, so it must succeed first. To drop it, delete it by its id",
   alert:
@@ -86,7 +87,8 @@ function whyKept(target: FullTarget, job: PeekedJob): string | undefined {
   if (isUndoJob(job)) return KEPT.undoJob;
   if (isAlert(job) && namesNotUndone(job)) return KEPT.alert;
   if (job.state === "dead" && readSaved(job.saved).hasFailedUndo) return KEPT.failedUndo;
-  if (job.state !== "dead" && mayBeRun(target, job)) return KEPT.running;
+  if (job.state !== "dead" && mayBeRun(target, job))
+    return readSaved(job.saved).status === "blocked" ? KEPT.blocked : KEPT.running;
   return job.cannotCancel ? KEPT.noRecord : undefined;
 }
 

@@ -174,6 +174,47 @@ test("a declared schedule is named, because it would come back", async () => {
   });
 });
 
+test("a blocked run is named with its cure", async () => {
+  let step = "charge";
+  const orders = queue("orders").workflow(async (run) => {
+    await run.step(step, () => {}, { undo() {} });
+    await run.waitFor("delivered");
+  });
+  const jobs = createJobs({ broker: "memory:", queues: [orders], log() {} });
+  await jobs.enqueue(orders, null, { id: "one", ...north });
+  await jobs.drain();
+  step = "renamed";
+  await jobs.cancel(orders, "one");
+  await jobs.drain();
+  expect((await jobs.erase(north)).refused).toEqual([
+    { queue: "orders", id: "one", reason: expect.stringContaining("is blocked") },
+  ]);
+  await jobs.close();
+}, 30_000);
+
+test("a kept job that is delayed is named once", async () => {
+  const refunds = queue("refunds").handle(() => {});
+  const undo = () => jobs.enqueue(refunds, null, { id: "refund", delay: "1h", ...north });
+  const orders = queue("orders").workflow(async (run) => {
+    await run.step("charge", () => {}, { undo });
+    throw new PermanentError("Sold out");
+  });
+  const jobs = createJobs({ broker: "memory:", queues: [orders, refunds], log() {} });
+  await jobs.enqueue(orders, null, north);
+  await jobs.drain();
+  expect((await jobs.erase(north)).refused.map(({ id }) => id)).toEqual(["refund"]);
+  await jobs.close();
+}, 30_000);
+
+test("a program without handlers erases in the queues that the broker lists", async () => {
+  const mails = queue("mails");
+  const jobs = createJobs({ broker: "memory:" });
+  for (const key of ["north", "south"]) await jobs.enqueue(mails, key, { key });
+  expect(await jobs.erase(north)).toEqual({ changed: 1, refused: [] });
+  expect((await jobs.peek(mails, { state: "ready" })).jobs.map(({ body }) => body)).toEqual(["south"]);
+  await jobs.close();
+});
+
 test.each([[{}], [{ key: undefined }], [{ key: "" }], [{ ...north, queue: "mails" }], ["north"]])(
   "%j is refused",
   async (query) => {
