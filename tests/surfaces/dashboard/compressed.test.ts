@@ -17,3 +17,15 @@ test.each(["dashboard/main.js", "dashboard/style.css", "openapi.json"])(
     await jobs.close();
   },
 );
+
+test.each(["", "dashboard", "dashboard/"])("a browser can read the page at /%s", async (path) => {
+  const jobs = createJobs({ broker: "memory:", queues: [queue("mails").handle(() => {})] });
+  await using server = Bun.serve({
+    port: 0,
+    hostname: "127.0.0.1",
+    fetch: jobs.dashboard({ token: "a-token-of-sixteen" }),
+  });
+  const response = await fetch(`${server.url}${path}`, { headers: { "Accept-Encoding": "gzip" } });
+  expect(await response.text()).toContain("main.js");
+  await jobs.close();
+});
