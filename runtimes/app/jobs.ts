@@ -154,7 +154,7 @@ export function jobsOn<Own extends Host>(
     );
   });
   const withOwnQueues = <Query extends RunQuery>(query: Query, action?: BulkAction): Query => {
-    if (!isRecord(query) || "queue" in query) return query;
+    if (!isRecord(query) || "queue" in query || !settings.hasWorker) return query;
     const takesPlain = action !== undefined && searchedStates(action, query).length > 0;
     const queue = worker().queues.flatMap(({ handler }) =>
       handler.workflow || takesPlain ? handler.queue : [],

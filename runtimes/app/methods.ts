@@ -459,6 +459,7 @@ export class Methods {
    */
   async erase(query: EraseQuery, options: BulkOptions = {}): Promise<BulkResult> {
     const [ownQuery, own] = [copy(query), copy(options)];
+    this.#calls.assertOwnKey("erase", query?.key);
     return await this.#calls.write(({ singleJobs }) =>
       eraseAll(() => singleJobs.everyTarget(this.#app.queues()), ownQuery, own),
     );

@@ -155,6 +155,12 @@ export class Calls {
     );
   }
 
+  /** Refuses another customer's key in `jobs.for(key)`, whose jobs may be in another partition. */
+  assertOwnKey(method: string, key: unknown): void {
+    if (this.#app.customer === undefined || key === this.#app.customer) return;
+    throw new InvalidOptionError(`jobs.for(key).${method} takes only that key. Pass the same key to both`);
+  }
+
   /** Leaves out the keys of other customers in `jobs.for(key)`. */
   ownKeys<Entry extends { readonly key: string }>(all: readonly Entry[]): readonly Entry[] {
     const { customer } = this.#app;

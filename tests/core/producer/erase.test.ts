@@ -223,3 +223,18 @@ test.each([[{}], [{ key: undefined }], [{ key: "" }], [{ ...north, queue: "mails
     await expect(jobs.erase(query)).rejects.toMatchObject({ name: "InvalidOptionError" });
   },
 );
+
+test("jobs.for(key) erases only its own key", async () => {
+  const { jobs, mails } = shop();
+  await using _app = testJobs(jobs);
+  await jobs.enqueue(mails, "hello", north);
+  await expect(jobs.for("south").erase(north)).rejects.toThrow("takes only that key");
+  expect(await jobs.for("north").erase(north)).toEqual({ changed: 1, refused: [] });
+});
+
+test("a producer without handlers cancels by key in all queues of the broker", async () => {
+  const jobs = createJobs({ broker: "memory:" });
+  await jobs.enqueue(queue("mails"), "hello", north);
+  expect(await jobs.bulk("cancel", north)).toEqual({ changed: 1, refused: [] });
+  await jobs.close();
+});
