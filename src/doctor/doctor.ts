@@ -49,7 +49,7 @@ const LEFT_BEHIND_MS = 600_000;
 /** The most requests of one check that sends jobs, with its further tries and with loading scripts. */
 const CHECK_REQUESTS = 36;
 /** The most requests that the check of one backlog needs. */
-const BACKLOG_REQUESTS = 6;
+const BACKLOG_REQUESTS = 7;
 /** With fewer requests left for the list of queues, the next run makes it. */
 const LIST_REQUESTS = 30;
 /** Checks leave this many requests for their clean-up, and for the app's own upkeep. */

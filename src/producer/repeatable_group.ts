@@ -74,7 +74,15 @@ export class RepeatableGroup {
     const [first] = planned.jobs as [NewJob];
     const shared = planned.jobs.every(({ key }) => key === first.key) ? first.key : undefined;
     const key = first.opens?.whenDone.job.key ?? shared;
-    this.#own = { id, seed, key, digest: digestOf(planned), windowMs: deps.windowMs, stored: 0 };
+    this.#own = {
+      id,
+      seed,
+      key,
+      digest: digestOf(planned),
+      windowMs: deps.windowMs,
+      size: this.#members.length,
+      stored: 0,
+    };
   }
 
   /** Returns a result for each member. Those of another call are duplicates. */

@@ -27,7 +27,7 @@ export default defineCommand({
 alerts, and its limit and pause. This cannot be undone, so without --yes it only prints the command that does so.
 
 Runs end only in a worker. It names what it has kept, such as a run whose undo has failed. It cannot reach jobs that
-never got the key, logs, or the broker's backups.`,
+never got the key, logs, or the broker's backups and free disk space.`,
   exits: {
     0: "success",
     1: FAILED_HELP,

@@ -44,7 +44,9 @@ export default defineQueueCommand({
 
 function linesOf(groups: readonly GroupDetails[]): string[] {
   const rows = groups.map((group) => [
-    group.moving === undefined ? group.id : `${group.id} (moving ${group.moving})`,
+    [group.id, group.moving && `(moving ${group.moving})`, group.missing && `(${group.missing} not enqueued)`]
+      .filter(Boolean)
+      .join(" "),
     ...COUNTS.map((name) => group[name]),
     `${group.whenDone.queue} ${group.whenDone.id}`,
   ]);

@@ -31,6 +31,8 @@ export interface GroupIdRecord {
   readonly windowMs: number;
   /** When the broker stored the group, in Unix milliseconds. Undefined until it has, and 0 if it is empty. */
   readonly openedAt?: number | undefined;
+  /** The number of members. The group's own size grows with its inner groups. */
+  readonly size: number;
   /** The first so many members are stored. */
   readonly stored: number;
   /**

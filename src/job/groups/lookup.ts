@@ -19,6 +19,7 @@ import { NotSupportedError } from "../../errors.ts";
 import { shownId, storedId } from "../../names.ts";
 import { options, validate, whole } from "../../util/validate.ts";
 import { readMembership, shownGroupRef } from "./headers.ts";
+import { groupIdRecordName, readGroupId, storedGroupIdOf } from "./id_records.ts";
 import { beforeSeed, MAX_GROUP_ID_LENGTH, shownGroupId } from "./ids.ts";
 
 /** A group whose `whenDone` job is pending. */
@@ -27,6 +28,8 @@ export interface GroupDetails extends GroupRef, GroupCounts, GroupPolicy {
   readonly createdAt: number;
   /** The number of members that wait or run. */
   readonly unfinished: number;
+  /** How many of those are not enqueued yet. Set only for a group with an `id` that lacks members. */
+  readonly missing?: number;
   /** The pending job. */
   readonly whenDone: { readonly queue: string; readonly id: string };
   /** The group that waits for this one. */
@@ -61,7 +64,7 @@ export async function listGroups(queue: BrokerQueue, page: ListGroupsOptions): P
   assertStoresGroups(queue);
   // The tilde sorts after every seed.
   const after = last === undefined ? "" : `${beforeSeed(last)}~`.slice(0, 200);
-  return (await queue.groups({ after, limit })).map((group) => groupDetailsOf(queue.name, group));
+  return await withMissing(queue, await queue.groups({ after, limit }));
 }
 
 /** Reads all pages. */
@@ -78,7 +81,22 @@ export async function allGroups(queue: BrokerQueue): Promise<StoredGroup[]> {
 export async function findGroup(queue: BrokerQueue, id: string): Promise<GroupDetails | undefined> {
   assertStoresGroups(queue);
   const group = await withStoredId(queue, id, async (id) => (await queue.groups({ id }))[0]);
-  return group && groupDetailsOf(queue.name, group);
+  return group && (await withMissing(queue, [group]))[0];
+}
+
+/** Takes a request only if a group has an id. Its record shows how far its enqueue has come. */
+async function withMissing(queue: FullQueue, groups: readonly StoredGroup[]): Promise<GroupDetails[]> {
+  const names = groups.flatMap(({ id }) =>
+    shownGroupId(id) === id ? [] : groupIdRecordName(shownGroupId(id)),
+  );
+  const records = names.length > 0 ? (await queue.readRecords({ kind: "named", names })).records : [];
+  const lacking = new Map(
+    records.map(readGroupId).map((one) => [storedGroupIdOf(one), one.size - one.stored]),
+  );
+  return groups.map((group) => {
+    const missing = lacking.get(group.id) ?? 0;
+    return { ...groupDetailsOf(queue.name, group), ...(missing > 0 && { missing }) };
+  });
 }
 
 export async function cancelGroup(queue: BrokerQueue, id: string): Promise<boolean> {

@@ -106,6 +106,22 @@ export function testRepeatedGroups(harness: Harness): void {
       }
     });
 
+    test("a lookup counts the members that an interrupted call has not stored", async () => {
+      const { jobs, rows, add, appOn, connection } = importer();
+      const members = rowsOf(250, { key: "acme" });
+      const isSecondPart = (verb, [writes]) =>
+        verb === "writeRecords" && JSON.parse(writes[0].value).stored === 200;
+      await failureOf(
+        add(
+          members,
+          appOn(failing(connection, (...call) => (isSecondPart(...call) ? "never arrives" : undefined))),
+        ),
+      );
+      expect(await jobs.groups(rows)).toMatchObject([{ id: "import", size: 250, missing: 150 }]);
+      await add(members);
+      expect(await jobs.group(rows, "import")).not.toHaveProperty("missing");
+    });
+
     test("a call outlasts a lost reply by itself", async () => {
       const { jobs, add, appOn, connection, expectOnce } = importer();
       await jobs.start();

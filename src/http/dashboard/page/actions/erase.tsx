@@ -23,7 +23,7 @@ export function eraseKey(key: string): void {
           It covers every queue of this {MAY_BE_PARTITION ? "partition" : "app"}, whatever the list shows.{" "}
           <strong>This cannot be undone.</strong>
         </p>
-        <p>It cannot reach jobs that never got the key, logs, or the broker's backups.</p>
+        <p>It cannot reach jobs that never got the key, logs, or the broker's backups and free disk space.</p>
       </>
     ),
     verb: "Erase all data",

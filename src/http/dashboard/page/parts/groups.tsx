@@ -92,12 +92,15 @@ function OneGroup({ title, queue, id, showsFinalJob }: OneGroupProps) {
 }
 
 function GroupProgress(group: GroupDetails) {
-  const { queue, size, unfinished, dead, onDead } = group;
+  const { queue, size, unfinished, dead, onDead, missing } = group;
   const holding = onDead === "wait" ? dead : 0;
   return (
     <div>
       <progress aria-label="Members that have ended" max={size} value={size - unfinished - holding} />
       <p>{countsText(group)}</p>
+      {missing !== undefined && (
+        <p>The group lacks {counted(missing, "member")}. If its enqueue has stopped, repeat that call.</p>
+      )}
       {holding > 0 && (
         <p>
           The final job waits until you redrive{" "}
