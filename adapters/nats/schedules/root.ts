@@ -56,6 +56,11 @@ export type RecordsByName = ReadonlyMap<string, StoredRecord>;
 
 export type RootWrite = Omit<RecordWrite, "ifVersion">;
 
+/** True if nothing has to wait for these writes of a commit. */
+export function mayLag(writes: readonly RootWrite[]): boolean {
+  return writes.every((write) => write.mayLag);
+}
+
 export function emptyRoot(id: string): RecordsRoot {
   return { id, serial: 0, writtenAt: 0, heads: {} };
 }

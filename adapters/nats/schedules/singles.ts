@@ -96,13 +96,14 @@ export async function putSingles(
   const stopped: QueueRecord[] = [];
   const listing = listInitials(store, api, records);
   const writing = records.map((record) => {
-    const known = replaceable?.get(record.name);
+    const { name, version, value } = record;
+    const known = replaceable?.get(name);
     const put = async (old: unknown): Promise<QueueRecord | undefined> => {
-      if (old === undefined || old === known?.value || (await fence())) return record;
+      if (old === undefined || old === known?.value || (await fence())) return { name, version, value };
       stopped.push(record);
       return undefined;
     };
-    return store.update(api, keyOf(record.name.split(":")), put, known ?? null);
+    return store.update(api, keyOf(name.split(":")), put, known ?? null);
   });
   await allEnded<unknown>([listing, ...writing]);
   return stopped;

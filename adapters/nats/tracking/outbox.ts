@@ -9,7 +9,7 @@ import { toSavedFollowUp } from "../../kit/core.ts";
 import type { GroupMessage } from "../../kit/groups.ts";
 import type { SentMessage } from "../../kit/messages.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
-import type { RootWrite } from "../schedules/root.ts";
+import { mayLag, type RootWrite } from "../schedules/root.ts";
 
 export type Effect = { readonly id: string } & (
   | {
@@ -37,6 +37,8 @@ export type CarryOut = (api: JetStreamApi, sender: Sender, effects: readonly Eff
 
 interface NewEffects {
   readonly writes?: readonly RootWrite[] | undefined;
+  /** True if the job has not ended with this change. */
+  readonly goesOn?: boolean;
   readonly jobs?: readonly FollowUp[] | undefined;
   readonly toJobs?: readonly SentMessage[] | undefined;
   readonly toGroups?: readonly GroupMessage[] | undefined;
@@ -44,13 +46,15 @@ interface NewEffects {
 
 export function withEffects<T extends HasOutbox>(
   value: T,
-  { writes = [], jobs = [], toJobs = [], toGroups = [] }: NewEffects,
+  { writes = [], goesOn, jobs = [], toJobs = [], toGroups = [] }: NewEffects,
 ): T {
   const outbox = [...(value.outbox ?? [])];
   if (jobs.length > 0)
     outbox.push({ id: crypto.randomUUID(), kind: "enqueue", jobs: jobs.map(toSavedFollowUp) });
   // Records come after jobs. Otherwise a cancel could see a run as ended, and not yet see its successor.
-  if (writes.length > 0) outbox.push({ id: crypto.randomUUID(), kind: "records", writes });
+  // If it goes on, its place in the list is written while its children are enqueued.
+  const at = goesOn && mayLag(writes) ? (value.outbox?.length ?? 0) : outbox.length;
+  if (writes.length > 0) outbox.splice(at, 0, { id: crypto.randomUUID(), kind: "records", writes });
   for (const message of toJobs) outbox.push({ id: crypto.randomUUID(), kind: "job", message });
   for (const message of toGroups) outbox.push({ id: crypto.randomUUID(), kind: "group", message });
   return outbox.length === 0 ? value : { ...value, outbox };

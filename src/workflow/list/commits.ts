@@ -74,7 +74,7 @@ export function relisted(
   const sweep = keep && sweepAt(now, now, keep.most < 1_000 ? MINUTE_MS : undefined);
   for (const due of [sweep, needsCheck && dailyCheck(now, now)])
     if (due && isTimeToAsk(context, due.name, now)) writes.push(due);
-  return { listing, writes };
+  return { listing, writes: writes.map((write) => ({ ...write, mayLag: true })) };
 }
 
 /**
