@@ -16,6 +16,8 @@ export interface RunJob
   readonly delivery: Delivery;
   /** When the broker was asked for the delivery, in Unix milliseconds. */
   readonly claimedAt: number;
+  /** When the broker's reply came. */
+  readonly receivedAt: number;
   readonly scope: ContextScope | undefined;
   readonly pauseKey: Step["pauseKey"];
   readonly spending: JobSpending | undefined;
