@@ -9,6 +9,7 @@
 
 /** Code that a reply wakes gets this many ticks of the event loop to send its next request. */
 const QUIET_TICKS = 3;
+const JOB_PATIENCE_MS = 500;
 
 export class RoundTrips implements Disposable {
   readonly #fetch = globalThis.fetch;
@@ -17,9 +18,16 @@ export class RoundTrips implements Disposable {
   #trips = 0;
   #hasAsked = false;
   #changes = 0;
+  readonly #awaitsJobs: boolean;
+  #jobTimer: Timer | undefined;
 
-  /** Replaces the global `fetch`, which then must not be used for subscriptions. */
-  constructor() {
+  /**
+   * Replaces the global `fetch`, which then must not be used for subscriptions.
+   *
+   * @param awaitsJobs true if a NATS worker waits. It gets a job in the trip that has published it, as from afar.
+   */
+  constructor({ awaitsJobs = false } = {}) {
+    this.#awaitsJobs = awaitsJobs;
     globalThis.fetch = (async (...request: Parameters<typeof fetch>) => {
       this.#asked(request);
       const reading = this.#fetch(...request).then(async (one) => new Response(await one.bytes(), one));
@@ -28,6 +36,17 @@ export class RoundTrips implements Disposable {
       await new Promise<void>((resolve) => void this.#hold(resolve));
       return reading;
     }) as typeof fetch;
+  }
+
+  /** The round trips so far. */
+  get count(): number {
+    return this.#trips;
+  }
+
+  /** Resolves once a request has had time to follow the last reply, and none has. */
+  async quiet(): Promise<void> {
+    for (let changes = -1; changes !== this.#changes || this.#unanswered.size > 0; await Bun.sleep(20))
+      changes = this.#changes;
   }
 
   async of(work: () => Promise<unknown>): Promise<number> {
@@ -44,6 +63,7 @@ export class RoundTrips implements Disposable {
       // A pull may get no reply, or several.
       if (subject.includes(".MSG.NEXT.")) this.#hasAsked = true;
       else if (verb.endsWith("PUB") && hasReply) this.#asked(rest[0]);
+      if (this.#awaitsJobs && /^eddy\.jobs\.[^.]+$/.test(subject)) this.#awaitJob(subject);
     });
     socket.send = (data) => {
       sent(data as Uint8Array);
@@ -65,6 +85,17 @@ export class RoundTrips implements Disposable {
   #asked(request: unknown): void {
     this.#unanswered.add(request);
     this.#hasAsked = true;
+  }
+
+  /** A delivery has the subject of its job. */
+  #awaitJob(subject: string): void {
+    this.#unanswered.add(subject);
+    clearTimeout(this.#jobTimer);
+    // The worker's next pull may itself wait for a reply that is held.
+    this.#jobTimer = setTimeout(() => {
+      for (const one of this.#unanswered) if (String(one).startsWith("eddy.jobs.")) this.#unanswered.delete(one);
+      void this.#hold(() => {});
+    }, JOB_PATIENCE_MS);
   }
 
   async #hold(pass: () => void): Promise<void> {
