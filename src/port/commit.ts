@@ -15,8 +15,8 @@ export const MAX_RECORD_LENGTH = 200_000;
  *
  * A verdict commits once. A repeated save may commit again, so its jobs need `dedupe`.
  *
- * A broker without `atomic` writes the records first. A commit that is lost may then leave new records
- * behind, but it never replaces or deletes one.
+ * A broker without `atomic` writes the records first, unless all have `mayLag`. A commit that is lost may
+ * then leave new records behind, but it never replaces or deletes one.
  */
 export interface Commit<FollowUp> {
   /**

@@ -3,9 +3,11 @@
  * Each figure is a median, because a worker's upkeep and its next pull add a trip now and then.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
+import { job, put, takeDue } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { NatsCluster } from "../../support/nats_cluster.ts";
+import { LONG } from "../../support/nats_fixture.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { RoundTrips } from "../../support/round_trips.ts";
 import { until } from "../../support/until.ts";
@@ -22,7 +24,7 @@ describe.each([
   ["a cluster", () => NatsCluster.start()],
 ])("on %s", (where, start) => {
   let server: { url?: string; urls?: string[]; stop(): Promise<void> };
-  let app: ReturnType<typeof createJobs>;
+  let app: { close(): Promise<void> };
   beforeAll(async () => {
     server = await start();
   }, 120_000);
@@ -32,8 +34,9 @@ describe.each([
   function appOf(...queues) {
     const broker = () =>
       new NatsBroker({ url: server.urls ?? server.url, openWebSocket: trips.openWebSocket });
-    app = createJobs({ broker, queues, log() {} });
-    return app;
+    const jobs = createJobs({ broker, queues, log() {} });
+    app = jobs;
+    return jobs;
   }
 
   function median(what: string, counts: number[]) {
@@ -60,6 +63,19 @@ describe.each([
     120_000,
   );
 
+  test("a save after one with effects", async () => {
+    const broker = new NatsBroker({ url: server.urls ?? server.url, openWebSocket: trips.openWebSocket });
+    app = broker;
+    const saver = broker.queue("saver", LONG);
+    await saver.open();
+    await put(saver, "a");
+    const [delivery] = await takeDue(saver, 1);
+    const save = (more) => saver.settle([{ delivery, verdict: { kind: "save", ...more } }]);
+    await save({ saved: "1", enqueue: [{ queue: "saver", job: job("b", { delayMs: 60_000 }), dedupeWindowMs: 0 }] });
+    await trips.quiet();
+    expect(await trips.of(() => save({ saved: "2" }))).toBe(1);
+  }, 120_000);
+
   test("from a signal to the run's code", async () => {
     const heard: number[] = [];
     const waiter = queue("waiter").workflow(async (run) => {
@@ -83,7 +99,8 @@ describe.each([
     expect(median("a signal", counts)).toBeWithin(4, 8 + 1);
   }, 120_000);
 
-  test.each(["empty", "slow"])("between two %s jobs of an ordered key", async (kind) => {
+  // An empty job's verdict and the worker's next pull may be counted as two trips.
+  test.each([["slow", 4], ["empty", 5]])("between two %s jobs of an ordered key", async (kind, most) => {
     const [begins, ends] = [[], []];
     const ordered = queue(`ordered-${kind}`).handle(
       async () => {
@@ -101,6 +118,6 @@ describe.each([
     await jobs.start();
     await until("all have run", () => ends.length === ROUNDS);
     const counts = begins.slice(1).map((begin, at) => begin - ends[at]);
-    expect(median(`an ordered key with ${kind} jobs`, counts)).toBeWithin(3, 4 + 1);
+    expect(median(`an ordered key with ${kind} jobs`, counts)).toBeWithin(3, most + 1);
   }, 120_000);
 });
