@@ -93,7 +93,8 @@ export class RoundTrips implements Disposable {
     clearTimeout(this.#jobTimer);
     // The worker's next pull may itself wait for a reply that is held.
     this.#jobTimer = setTimeout(() => {
-      for (const one of this.#unanswered) if (String(one).startsWith("eddy.jobs.")) this.#unanswered.delete(one);
+      for (const one of this.#unanswered)
+        if (String(one).startsWith("eddy.jobs.")) this.#unanswered.delete(one);
       void this.#hold(() => {});
     }, JOB_PATIENCE_MS);
   }

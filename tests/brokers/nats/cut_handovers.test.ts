@@ -72,7 +72,11 @@ const STORIES = {
   "an ordered key"(name: string) {
     const ran: number[] = [];
     const limits = { perKey: { ordered: true } };
-    const ordered = queue(name).handle(({ body }) => void ran.push(body), { ...OPTIONS, concurrency: 2, limits });
+    const ordered = queue(name).handle(({ body }) => void ran.push(body), {
+      ...OPTIONS,
+      concurrency: 2,
+      limits,
+    });
     const all = [0, 1, 2, 3].map((body) => ({ body, key: "ada" }));
     return {
       queues: [ordered],

@@ -71,7 +71,10 @@ describe.each([
     await put(saver, "a");
     const [delivery] = await takeDue(saver, 1);
     const save = (more) => saver.settle([{ delivery, verdict: { kind: "save", ...more } }]);
-    await save({ saved: "1", enqueue: [{ queue: "saver", job: job("b", { delayMs: 60_000 }), dedupeWindowMs: 0 }] });
+    await save({
+      saved: "1",
+      enqueue: [{ queue: "saver", job: job("b", { delayMs: 60_000 }), dedupeWindowMs: 0 }],
+    });
     await trips.quiet();
     expect(await trips.of(() => save({ saved: "2" }))).toBe(1);
   }, 120_000);
@@ -100,24 +103,31 @@ describe.each([
   }, 120_000);
 
   // An empty job's verdict and the worker's next pull may be counted as two trips.
-  test.each([["slow", 4], ["empty", 5]])("between two %s jobs of an ordered key", async (kind, most) => {
-    const [begins, ends] = [[], []];
-    const ordered = queue(`ordered-${kind}`).handle(
-      async () => {
-        begins.push(trips.count);
-        if (kind === "slow") await trips.quiet();
-        ends.push(trips.count);
-      },
-      { concurrency: 4, limits: { perKey: { ordered: true } } },
-    );
-    const jobs = appOf(ordered);
-    await jobs.enqueueMany(
-      ordered,
-      rounds.map((body) => ({ body, key: "ada" })),
-    );
-    await jobs.start();
-    await until("all have run", () => ends.length === ROUNDS);
-    const counts = begins.slice(1).map((begin, at) => begin - ends[at]);
-    expect(median(`an ordered key with ${kind} jobs`, counts)).toBeWithin(3, most + 1);
-  }, 120_000);
+  test.each([
+    ["slow", 4],
+    ["empty", 5],
+  ])(
+    "between two %s jobs of an ordered key",
+    async (kind, most) => {
+      const [begins, ends] = [[], []];
+      const ordered = queue(`ordered-${kind}`).handle(
+        async () => {
+          begins.push(trips.count);
+          if (kind === "slow") await trips.quiet();
+          ends.push(trips.count);
+        },
+        { concurrency: 4, limits: { perKey: { ordered: true } } },
+      );
+      const jobs = appOf(ordered);
+      await jobs.enqueueMany(
+        ordered,
+        rounds.map((body) => ({ body, key: "ada" })),
+      );
+      await jobs.start();
+      await until("all have run", () => ends.length === ROUNDS);
+      const counts = begins.slice(1).map((begin, at) => begin - ends[at]);
+      expect(median(`an ordered key with ${kind} jobs`, counts)).toBeWithin(3, most + 1);
+    },
+    120_000,
+  );
 });
