@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
-import { createJobs, queue } from "../../../runtimes/app/mod.ts";
+import { createJobs, EnqueueError, queue } from "../../../runtimes/app/mod.ts";
 import { NatsCluster } from "../../support/nats_cluster.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { sized } from "../../support/sized.ts";
@@ -12,10 +12,22 @@ import { until } from "../../support/until.ts";
 
 const STRIDE = sized(9, 1);
 /** So many cuts wait for their leases together. */
-const AT_ONCE = 4;
-const OPTIONS = { lease: "3s", maxAttempts: 10 };
+const AT_ONCE = 6;
+const OPTIONS = { lease: "5s", maxAttempts: 10 };
 const PATIENT = { timeout: "90s" };
 const WRITE = /HPUB eddy\.(?!\S*clock)|PUB \$JS\.ACK|PUB \S+MSG\.DELETE/g;
+
+/** Repeats a call until it returns something other than false. A short lease makes requests time out early. */
+function patiently(what: string, call: () => Promise<unknown>): Promise<void> {
+  return until(what, async () => {
+    try {
+      return (await call()) !== false;
+    } catch (error) {
+      if (error.code === "broker-failed" || error instanceof EnqueueError) return false;
+      throw error;
+    }
+  });
+}
 
 /** Passes on so many writes, also from the middle of a frame, and then nothing. */
 class CutLink {
@@ -40,7 +52,7 @@ class CutLink {
   };
 }
 
-/** `act` gets the app whose link is cut, and one whose link stays. `isOver` and `check` get the latter. */
+/** `act` gets the app whose link is cut, and one whose link stays. The other functions get the latter. */
 const STORIES = {
   "a child"(name: string) {
     const child = queue(`${name}-child`).workflow(async (run) => run.body + 1, OPTIONS);
@@ -77,7 +89,7 @@ const STORIES = {
       concurrency: 2,
       limits,
     });
-    const all = [0, 1, 2, 3].map((body) => ({ body, key: "ada" }));
+    const all = [0, 1, 2, 3].map((body) => ({ body, id: `job-${body}`, key: "ada" }));
     return {
       queues: [ordered],
       act: (_, jobs) => jobs.enqueueMany(ordered, all),
@@ -98,7 +110,7 @@ describe.each([
   beforeAll(async () => {
     server = await start();
   }, 120_000);
-  afterAll(() => server.stop());
+  afterAll(() => server.stop(), 120_000);
 
   /** Returns false if the story has ended before that many writes. */
   async function cutAfter(writes: number, story): Promise<boolean> {
@@ -115,14 +127,14 @@ describe.each([
       );
     const hasEnded = async () => (await isOver(jobs)) && (await isEmpty());
     try {
-      await cut.start();
-      await prepare?.(jobs);
+      await patiently("the worker runs", () => cut.start());
+      await patiently("the story is prepared", async () => prepare?.(jobs));
       link.writesLeft = writes;
-      await act(cut, jobs);
-      await until("the link is cut, or the work is done", async () => link.isCut || (await hasEnded()));
-      if (link.isCut) await jobs.start();
-      await until(`the work is done after a cut at write ${writes}`, hasEnded);
-      await check(jobs);
+      await patiently("the story has begun", () => act(cut, jobs));
+      await patiently("the link is cut or the work is done", async () => link.isCut || (await hasEnded()));
+      if (link.isCut) await patiently("the other worker runs", () => jobs.start());
+      await patiently(`the work is done after a cut at write ${writes}`, hasEnded);
+      await patiently("the result is read", async () => check(jobs));
       return link.isCut;
     } finally {
       await Promise.all([cut.close().catch(() => {}), jobs.close()]);

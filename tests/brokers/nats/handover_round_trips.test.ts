@@ -29,7 +29,7 @@ describe.each([
     server = await start();
   }, 120_000);
   afterEach(() => app.close());
-  afterAll(() => server.stop());
+  afterAll(() => server.stop(), 120_000);
 
   function appOf(...queues) {
     const broker = () =>
