@@ -7,10 +7,12 @@ import { until } from "../../support/until.ts";
 
 const nats = natsForFile();
 
-test("a run that an idle worker gets does not look itself up before it begins", async () => {
-  let [sent, sentBeforeRun] = ["", undefined];
-  const runs = queue(nats.name()).workflow(async () => {
-    sentBeforeRun ??= sent;
+test("a run that an idle worker gets does not look itself up before its first step", async () => {
+  let [sent, sentBeforeStep] = ["", undefined];
+  const runs = queue(nats.name()).workflow(async (run) => {
+    await run.step("first", () => {
+      sentBeforeStep ??= sent;
+    });
   });
   const broker = nats.connect({ openWebSocket: tapped((text) => (sent += text)) });
   const worker = createJobs({ broker: () => broker, queues: [runs], log() {} });
@@ -20,9 +22,9 @@ test("a run that an idle worker gets does not look itself up before it begins", 
     await until("a claim waits", () => /MSG\.NEXT.*\r\n.*"expires":\d{10}/.test(sent));
     await Bun.sleep(1_200);
     await producer.enqueue(runs, 0, { id: "order" });
-    await until("the run has begun", () => sentBeforeRun !== undefined);
-    expect(sentBeforeRun).toContain(".job.order.");
-    expect(sentBeforeRun).not.toContain(".job.order.*");
+    await until("the step has begun", () => sentBeforeStep !== undefined);
+    expect(sentBeforeStep).toContain(".job.order.");
+    expect(sentBeforeStep).not.toContain(".job.order.*");
   } finally {
     await Promise.all([worker.close(), producer.close()]);
   }
