@@ -9,7 +9,6 @@
  */
 import { LEVELS, type Level, priorityOf } from "../../kit/levels.ts";
 import type { NatsSession } from "../connection/session.ts";
-import type { PulledJob } from "../messages/pulled_job.ts";
 import type { NatsSource } from "../options.ts";
 import { levelTail, type QueueNames, returnedTail, urgentTail } from "../streams/names.ts";
 
@@ -50,8 +49,6 @@ export class Consumer {
   checkAt = Number.NEGATIVE_INFINITY;
   /** Set while a pull waits that its claim has left behind. Resolves at its end. */
   leftPull: Promise<void> | undefined;
-  /** Gives a job of that pull to the claim that waits beside it. Returns false if the claim has no room. */
-  inherit: ((job: PulledJob) => boolean) | undefined;
   #misses = 0;
   #gotJobAt = Number.NEGATIVE_INFINITY;
 
