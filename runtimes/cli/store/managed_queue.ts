@@ -189,7 +189,8 @@ export class ManagedQueue {
 
   async schedulesWithBodies(): Promise<readonly Shown<ScheduleDetails>[]> {
     const all: Shown<ScheduleDetails>[] = [];
-    for (let cursor: string | undefined; ;) {
+    let cursor: string | undefined;
+    do {
       const query = new URLSearchParams({
         bodies: "true",
         limit: String(MAX_LISTED),
@@ -198,8 +199,8 @@ export class ManagedQueue {
       const page = await this.#ask<SchedulePage>(`schedules?${query}`, "schedules");
       all.push(...page.schedules);
       cursor = page.cursor;
-      if (cursor === undefined) return all;
-    }
+    } while (cursor !== undefined);
+    return all;
   }
 
   /** Returns the new job's id for `trigger`. */

@@ -119,7 +119,11 @@ test("a queue with one copy still runs, and the doctor fails until its command h
     const other = appAt(own, `${url}?prefix=OLD`);
     await insist(() => other.enqueue(work, stream, { id: stream }));
   }
-  expect(await durability({ url, prefix: "OLD" })).toMatchObject({ status: "ok" });
+  // A new replica looks offline until the stream's leader has heard from it.
+  await eventually(
+    () => durability({ url, prefix: "OLD" }),
+    ({ status }) => status === "ok",
+  );
   await eventually(
     () => ask(url, "CONSUMER.INFO.OLD_JOBS_old.eddy_normal"),
     (consumer) => consumer.cluster?.replicas?.length === 2,
