@@ -190,15 +190,15 @@ export class Waker {
   async flush(platform: Platform): Promise<void> {
     const now = platform.wallNow();
     const drains = this.#running(now);
-    let first = Infinity;
-    let notBefore = now + SECOND_MS;
-    for (const [store, note] of this.#notes) {
-      if (drains.some((drain) => drain.hasAllQueues && drain.store === store)) continue;
-      first = Math.min(first, note.dueAt);
-      notBefore = Math.max(notBefore, note.notBefore);
-      this.#notes.delete(store);
-    }
-    if (first < Infinity) await this.#ask(platform, first, notBefore);
+    const free = [...this.#notes].filter(
+      ([store]) => !drains.some((one) => one.hasAllQueues && one.store === store),
+    );
+    for (const [store] of free) this.#notes.delete(store);
+    // Otherwise the margin of a partition whose job is due tomorrow would put off another's backlog.
+    const timeOf = ({ dueAt, notBefore }: Note): number => Math.max(dueAt, notBefore);
+    const [first] = free.map(([, note]) => note).sort((a, b) => timeOf(a) - timeOf(b));
+    if (first && first.dueAt < Infinity)
+      await this.#ask(platform, first.dueAt, Math.max(first.notBefore, now + SECOND_MS));
   }
 
   #running(now: number): RunningDrain[] {
