@@ -21,7 +21,9 @@ export function createShop() {
   const released = new Set();
   /** The work that has reached its end, and the refunds, as `KEY KIND`. */
   const ended = [];
-  const shop = { released, ended, jobs: undefined };
+  /** The running jobs that would stop if their signal were aborted. */
+  const abortable = new Set();
+  const shop = { released, ended, abortable, jobs: undefined };
 
   async function untilReleased(key, signal) {
     while (!released.has(key)) await pause(20).then(() => signal?.throwIfAborted());
@@ -29,7 +31,11 @@ export function createShop() {
 
   /** Waits or fails as `does` says. */
   async function behave(job, { key, kind, does }) {
-    if (does === "runs") await untilReleased(key, job.signal);
+    if (does === "runs") {
+      const own = { key };
+      abortable.add(own);
+      await untilReleased(key, job.signal).finally(() => abortable.delete(own));
+    }
     if (does === "ignoresSignal") await untilReleased(key);
     if (does === "retries" && !released.has(key)) throw new Error(marker(key, kind, "error"));
     if (does === "fails" && !released.has(key)) throw new PermanentError(marker(key, kind, "error"));

@@ -210,7 +210,11 @@ export function actionsOf(shop) {
   return {
     addWork: (key) => addWork(shop, key),
     finishWork: (key) => finishWork(shop, key),
-    release: async (key) => void shop.released.add(key),
+    async release(key) {
+      // On NATS, the abort comes with the next renewal, which may be after the erase has ended.
+      await waitUntil("the handlers are aborted", () => ![...shop.abortable].some((one) => one.key === key));
+      shop.released.add(key);
+    },
     ended: async () => shop.ended,
     erase: (key) => shop.jobs.erase({ key }),
     settings: async () => {

@@ -86,6 +86,7 @@ const FOR_ONE_CUSTOMER = [
   ...["with", "enqueue", "enqueueMany", "enqueueRaw", "send", "signal", "limits"],
   ...["find", "journal", "result", "cancel", "runNow", "delete", "pause", "resume", "restart"],
   ...["group", "groups", "cancelGroup", "pauseKey", "resumeKey", "pausedKeys", "limitKey", "limitedKeys"],
+  "erase",
 ];
 
 test("jobs.for(key) refuses each other method that has no filter", async () => {

@@ -79,7 +79,9 @@ test("an interrupted import is repeated at the new broker", async () => {
   await from.broker.close();
 
   expect((await eddy(["move", rows.name, "--from", from.address, "--to", to.address])).code).toBe(0);
-  expect((await eddy(["groups", rows.name, group.id, "--broker", to.address])).out).toMatch(/März 7 +101 /);
+  expect((await eddy(["groups", rows.name, group.id, "--broker", to.address])).out).toMatch(
+    /März 7 \(1 not enqueued\) +101 /,
+  );
   await add(after);
   await after.drain({ budget: { maxWait: 0 } });
   await after.close();
