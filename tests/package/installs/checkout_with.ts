@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { cpSync } from "node:fs";
+import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import manifest from "../../../package.json" with { type: "json" };
 import { ROOT } from "../../hosts/inside/process.ts";
 import { linkPackages } from "../../support/linked_packages.ts";
@@ -20,4 +20,7 @@ export async function checkoutWith(packages: readonly string[], folder: string):
   const scope = "node_modules/@opentelemetry";
   cpSync(`${ROOT}/tests/${scope}`, `${folder}/${scope}`, { recursive: true });
   linkPackages(folder);
+  // Tests run Prisma's command from here, and generate its client beside it.
+  mkdirSync(`${folder}/tests/node_modules`);
+  symlinkSync(`${ROOT}/tests/node_modules/.bin`, `${folder}/tests/node_modules/.bin`);
 }
