@@ -7,7 +7,7 @@
  * @module
  */
 
-/** Any backlog may fail to shrink for so many steps. A step is a claim or a wait, so it is one link of a chain. */
+/** A backlog may stay as large for this many steps. A step is a claim or a wait: one link of a chain. */
 const MAX_STEPS = 10_000;
 /** A large backlog may also take so many attempts for each job. A handler has 16 by default. */
 const ATTEMPTS_PER_JOB = 20;

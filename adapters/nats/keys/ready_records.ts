@@ -23,7 +23,7 @@ export class ReadyRecords {
     this.#set(key, () => written);
   }
 
-  /** Like `add`, for a record that is still in the line. Resolves if a takeover gets it, and enters the copy. */
+  /** Like `add`, for a record that is still in the line. Resolves when a takeover has taken it. */
   offer(entry: StateEntry<JobRecord>): Promise<void> {
     return new Promise((resolve) =>
       this.#set(entry.key, async () => {

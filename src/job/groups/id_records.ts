@@ -65,7 +65,7 @@ export function storedGroupIdOf({ id, seed }: Pick<GroupIdRecord, "id" | "seed">
   return beforeSeed(id) + seed;
 }
 
-/** Looks for the group of a due record, and puts the record off or deletes it. Returns false after a conflict. */
+/** Puts off a due record, or deletes it once its group is gone. Returns false after a conflict. */
 export async function reviewGroupId(
   { queue, send, now }: { readonly queue: FullQueue; readonly send: Send; readonly now: number },
   due: QueueRecord,
