@@ -32,7 +32,11 @@ export async function afterForgetting(
   const args = [`${import.meta.dir}/forgotten_program.ts`, brokerUrl.replace(`:${port}`, `:${link.port}`)];
   const env = { DENO_NO_UPDATE_CHECK: "1", ...(token && { EDDY_BROKER_TOKEN: token }) };
   const program = new RunningCommand([...COMMANDS[runtime], ...args, String(timeoutMs)], { cwd: ROOT, env });
-  await stack.use(program).outputs(/ready\n/);
+  await stack.use(program).outputs(/warm\n/);
+  // A quick server could answer five requests in turn on one connection, and leave no pool to forget.
+  if (brokerUrl.startsWith("http") && link.connections === 1) link.holdUntilNextConnection();
+  program.write("\n");
+  await program.outputs(/ready\n/);
   const forgotten = link.connections;
   link.forget();
   program.write("\n");

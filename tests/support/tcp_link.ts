@@ -47,6 +47,15 @@ export class TcpLink {
     for (const socket of this.#sockets) socket.pause();
   }
 
+  /** Holds back everything on the connections that exist, until the client opens another. */
+  holdUntilNextConnection(): void {
+    const held = [...this.#sockets];
+    for (const socket of held) socket.pause();
+    this.#server.once("connection", () => {
+      for (const socket of held) socket.resume();
+    });
+  }
+
   /** Drops everything on the connections that exist, and closes nothing. New connections work. */
   forget(): void {
     for (const socket of this.#sockets) socket.unpipe().resume();
