@@ -12,7 +12,7 @@ import { newRecord } from "./format/job_record.ts";
 /** Room for everything in a request but the jobs: the script, keys and ids. */
 export const OVERHEAD_BYTES = 94_000;
 /** The same for an exchange, which has a longer script and may carry a summary of the history. */
-export const EXCHANGE_OVERHEAD_BYTES = 172_000;
+export const EXCHANGE_OVERHEAD_BYTES = 174_000;
 /** A character takes at most six bytes in JSON, as in `\u0000`. */
 const MAX_BYTES_PER_CHARACTER = 6;
 

@@ -193,6 +193,12 @@ export const SCENARIOS: Record<string, Scenario> = {
     const claim = { leaseId: leaseId(), max: 3, waitMs: 0 };
     return () => queue.exchange({ settle: acks, renew: [], claim });
   },
+  async "keep a lone job on the fast path"({ queue }) {
+    const verdict = { kind: "ack", keep: { forMs: HOUR, most: 1 } } as const;
+    await settle(queue, await take(queue, 1), verdict);
+    const [delivery] = await take(queue, 1);
+    return () => queue.exchange({ settle: [{ delivery: delivery!, verdict }], renew: [] });
+  },
   "append and release": async (world) => {
     const held = await take(world.queue, 1);
     const verdicts = [{ kind: "save", saved: "step", isAppended: true }, RELEASE] as const;

@@ -1,6 +1,18 @@
 import { lua } from "../base/lua.ts";
 import { REPORT } from "../messages/watched.ts";
 
+export const DROP_DONE = lua`
+-- Deletes the oldest finished jobs at once, 1,000 at most. Returns how many of them had not expired.
+local function drop_done(most)
+  local keys = call('ZRANGE', DONE, 0, math.min(most, 1000) - 1)
+  if #keys == 0 then return 0 end
+  for i, id in ipairs(keys) do keys[i] = PREFIX .. 'done:' .. id end
+  local dropped = call('UNLINK', unpack(keys))
+  call('ZREMRANGEBYRANK', DONE, 0, #keys - 1)
+  return dropped
+end
+`;
+
 /** The Lua code for dead letters and kept finished jobs. */
 export const ENDED = lua`${REPORT}
 -- Stores a dead letter. Its first line is 'diedAt|error'.
@@ -43,14 +55,4 @@ local function remove_dead(fields, records)
   in_parts(unindex, 'ZREM', DEAD_ORDER, fields)
   in_parts(unindex, 'ZREM', DEAD_IDS, members)
 end
-
--- Deletes the oldest finished jobs at once, 1,000 at most. Returns how many of them had not expired.
-local function drop_done(most)
-  local keys = call('ZRANGE', DONE, 0, math.min(most, 1000) - 1)
-  if #keys == 0 then return 0 end
-  for i, id in ipairs(keys) do keys[i] = PREFIX .. 'done:' .. id end
-  local dropped = call('UNLINK', unpack(keys))
-  call('ZREMRANGEBYRANK', DONE, 0, #keys - 1)
-  return dropped
-end
-`;
+${DROP_DONE}`;
