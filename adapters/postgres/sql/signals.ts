@@ -32,15 +32,18 @@ alter table eddy.jobs add signals text, add wait_names jsonb, add children jsonb
 `;
 
 export const SIGNALS = `
-create or replace function eddy.length_of(_signals jsonb) returns bigint language sql immutable as $$
-  select coalesce(sum(length(s->>0) + length(s->>1)), 0) from jsonb_array_elements(_signals) s
-$$;
+-- Not in plain SQL, like names_of: Postgres cannot inline their queries, and would plan them at each call.
+create or replace function eddy.length_of(_signals jsonb) returns bigint language plpgsql immutable as $$
+begin
+  return (select coalesce(sum(length(s->>0) + length(s->>1)), 0) from jsonb_array_elements(_signals) s);
+end $$;
 
 -- Returns the names of the signals after the first _seen.
 create or replace function eddy.names_of(_signals jsonb, _seen int default 0) returns text[]
-language sql immutable as $$
-  select array(select s->>0 from jsonb_array_elements(_signals) with ordinality a (s, n) where n > _seen)
-$$;
+language plpgsql immutable as $$
+begin
+  return array(select s->>0 from jsonb_array_elements(_signals) with ordinality a (s, n) where n > _seen);
+end $$;
 
 -- True if a signal after the first _seen ends a wait for these names.
 create or replace function eddy.ends_wait(_names jsonb, _signals jsonb, _seen int) returns boolean
