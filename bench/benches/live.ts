@@ -65,6 +65,7 @@ const LIVE: readonly Case[] = [
   { ...RUNS, calls: [2_000, 400], bar: 6 },
   { ...RUN, calls: [200, 200], bar: 1.1 },
   { ...CHILDREN, calls: [12, 12], bar: 1.1 },
+  { ...CHILDREN, title: "20 children through a queue", work: "queued", calls: [12, 4] },
   { ...RUN, title: "500 steps of 2 kB with sleeps", work: "sleeps", calls: [1, 1], bar: 1.1 },
 ];
 const FAR: readonly Case[] = [
@@ -114,6 +115,7 @@ async function startServers(stack: AsyncDisposableStack): Promise<Record<"redis"
 async function compareCase(context: Context, one: Case, server: Server, runtime: Runtime): Promise<void> {
   const { title, rival, calls, bar, awayMs, isCpu, ...load } = one;
   const name = `${server.name}, ${runtime}, ${title}${awayMs ? `, ${awayMs} ms away` : ""}`;
+  if (context.cases?.test(name) === false) return;
   let link: Link | undefined;
   const runOf = (contender: LiveParams["contender"], quick: number) => async (): Promise<number> => {
     context.progress(`${contender}: ${name}`);

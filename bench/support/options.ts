@@ -34,10 +34,10 @@ Without a NAME, all benches run in turn.
   --tiny   run a few jobs, only to check that the benches work
   --help   print this help
 
-Only for the bench edge:
+For one bench:
 
-  --case PATTERN  run only the cases whose names match, such as "NATS.*1 job"
-  --against DIR   also measure the source of another checkout
+  --case PATTERN  in edge or live, run only the cases whose names match, such as "NATS.*1 job"
+  --against DIR   in edge, also measure the source of another checkout
 
 The first run installs the other queues into bench/node_modules. Figures depend on the machine.
 `;
@@ -79,8 +79,11 @@ export function readCommandLine(args: readonly string[], known: readonly string[
     }
   }
   const hasChoice = Object.keys(choice).length > 0;
-  if (hasChoice && positionals.join() !== "edge")
-    return { kind: "wrong", message: "Only the bench edge takes --case and --against. See --help" };
+  if (hasChoice && !(choice.checkout ? ["edge"] : ["edge", "live"]).includes(positionals.join()))
+    return {
+      kind: "wrong",
+      message: "Only the bench edge takes --case and --against, and live takes --case",
+    };
   const size = values.tiny === true ? "tiny" : values.quick === true ? "quick" : "full";
   return {
     kind: "run",

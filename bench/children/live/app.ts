@@ -9,9 +9,10 @@
  * - `result`: a handler that returns a number, which is kept.
  * - `steps`: a workflow of three steps.
  * - `children`: a workflow that runs {@linkcode CHILDREN} workflows of one step, one after another.
+ * - `queued`: the same, but a library that can call children directly sends them through a queue too.
  * - `sleeps`: a workflow of `sleeps` steps that return 2 kB, each followed by a sleep of 1 ms.
  */
-export type Work = "job" | "result" | "steps" | "children" | "sleeps";
+export type Work = "job" | "result" | "steps" | "children" | "queued" | "sleeps";
 
 export const CONCURRENCY = 16;
 export const CHILDREN = 20;

@@ -19,7 +19,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   tcp: 6,
   postgres: 10,
   steps: 12,
-  live: 24,
+  live: 26,
   distance: 6,
   database: 7,
   endurance: 1,
