@@ -1,6 +1,7 @@
 /**
  * Measures whether jobs wait for Eddy: the share of the allowed slots that a limit keeps busy, beside BullMQ's
- * global concurrency, and how much a slow job holds up jobs that each wait for the last.
+ * global concurrency, how much a slow job holds up jobs that each wait for the last, and how late a retry is
+ * after a rolling deploy.
  *
  * `bun tools/install.ts bench && bun bench/programs/limited_slots.ts [rounds]`
  *
@@ -37,6 +38,8 @@ const SLOTS = 10;
 const JOBS_PER_SLOT = 60;
 const AWAY_MS = 20;
 const CHAIN = 200;
+const RETRY_MS = 1_000;
+const UNTIL_IDLE_MS = 3_000;
 const rounds = Number(process.argv[2] ?? 3);
 
 /** Jobs of 100 ms on average, with exponentially distributed times. */
@@ -129,6 +132,29 @@ async function chainMs(broker: () => Broker, isOrdered: boolean, hasSlowJob: boo
   return ms;
 }
 
+/** Returns how late a new worker starts a retry that the old one decided while it stopped. */
+async function lateMs(broker: () => Broker): Promise<number> {
+  const [held, stopping] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const restarted = Promise.withResolvers<number>();
+  const work = queue(crypto.randomUUID()).handle(async (job) => {
+    if (job.attempt > 1) return restarted.resolve(performance.now());
+    held.resolve();
+    await stopping.promise;
+    job.retry({ delay: RETRY_MS });
+  });
+  const newApp = (): ReturnType<typeof createJobs> => createJobs({ broker, queues: [work], log: () => {} });
+  const [old, next] = [newApp(), newApp()];
+  await Promise.all([old.start(), old.enqueue(work, 0), held.promise]);
+  await next.start();
+  await Bun.sleep(UNTIL_IDLE_MS);
+  const closed = old.close();
+  const dueAt = performance.now() + RETRY_MS;
+  stopping.resolve();
+  const startedAt = await restarted.promise;
+  await Promise.all([closed, next.close()]);
+  return startedAt - dueAt;
+}
+
 const [httpPort = 0, tcpPort = 0] = [redis.gateway.url, redis.server.url].map((url) =>
   Number(new URL(url).port),
 );
@@ -161,7 +187,7 @@ printColumns(
 await Promise.all([farHttp.stop(), farTcp.stop(), redis.stop()]);
 
 const ratios: [string, Figures][] = [];
-for (const name of ["sqlite", "redis", "postgres"]) {
+for (const name of ["sqlite", "redis", "postgres", "nats"]) {
   const store = await (STORES[name] as (typeof STORES)[string])();
   for (const isOrdered of [true, false]) {
     const runs = [true, false].map(
@@ -173,6 +199,8 @@ for (const name of ["sqlite", "redis", "postgres"]) {
       { [`${isOrdered ? "an ordered key" : "follow-ups"}: time beside a slow job / alone`]: beside / alone },
     ]);
   }
+  const [late = []] = await alternate(rounds, [() => lateMs(() => store.connect())]);
+  ratios.push([name, { "a retry after a rolling deploy: ms late": median(late) }]);
   await store.stop();
 }
 printColumns(ratios);
