@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { existsSync, readFileSync, watch } from "node:fs";
+import { watch } from "node:fs";
 import { dirname } from "node:path";
+import { wholeLines } from "./shared_file.ts";
 
 export interface Line {
   readonly word: string;
@@ -16,16 +17,10 @@ export interface Line {
 
 /** Returns the complete lines so far. */
 export function readLedger(file: string): Line[] {
-  if (!existsSync(file)) return [];
-  const text = readFileSync(file, "utf8");
-  return text
-    .slice(0, text.lastIndexOf("\n") + 1)
-    .split("\n")
-    .filter((line) => line !== "")
-    .map((line) => {
-      const [word = "", id = "", attempt = "0", atMs = "0"] = line.split(" ");
-      return { word, id, attempt: Number(attempt), atMs: Number(atMs) };
-    });
+  return wholeLines(file).map((line) => {
+    const [word = "", id = "", attempt = "0", atMs = "0"] = line.split(" ");
+    return { word, id, attempt: Number(attempt), atMs: Number(atMs) };
+  });
 }
 
 /** Resolves when the ledger satisfies a condition. Rejects after `withinMs` with a description. */

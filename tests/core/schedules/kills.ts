@@ -5,9 +5,10 @@
  * @module
  */
 
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { wholeLines } from "../../support/shared_file.ts";
 import { until } from "../../support/until.ts";
 
 const MEMBER = join(import.meta.dir, "member.ts");
@@ -74,8 +75,7 @@ function idAt(time: number): string {
 }
 
 function linesOf(ledger: string): { enqueuedAt: number; id: string }[] {
-  const lines = readFileSync(ledger, { encoding: "utf8", flag: "a+" }).trim().split("\n");
-  return lines.flatMap((line) => {
+  return wholeLines(ledger).flatMap((line) => {
     const [enqueuedAt, id] = line.split(" ");
     return id === undefined ? [] : [{ enqueuedAt: Number(enqueuedAt), id }];
   });

@@ -4,10 +4,12 @@
  *
  * @module
  */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startPostgres } from "../../support/postgres_server.ts";
+import { wholeLines } from "../../support/shared_file.ts";
 
 const MEMBER = join(import.meta.dir, "member.ts");
 const ROLES = ["client", "client", "client", "worker", "worker"] as const;
@@ -90,7 +92,7 @@ export async function runWithKills(transactions: number, kills: number): Promise
       await Bun.sleep(50);
     }
     const receipts = new Set((await sql`select id from receipts`).map(({ id }) => id as string));
-    const runs = readFileSync(ledger, "utf8").trim().split("\n");
+    const runs = wholeLines(ledger);
     const ran = new Set(runs);
     return {
       ended,

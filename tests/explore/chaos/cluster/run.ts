@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { job } from "../../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import type { BrokerQueue } from "../../../../src/broker.ts";
 import { NatsCluster } from "../../../support/nats_cluster.ts";
+import { wholeLines } from "../../../support/shared_file.ts";
 import { check, type Findings, range } from "./ledger.ts";
 
 const WORKERS = 3;
@@ -43,8 +44,7 @@ export interface ClusterReport extends Findings {
 export async function runClusterChaos({ jobs, leaderKills }: ClusterChaos): Promise<ClusterReport> {
   const folder = mkdtempSync(join(tmpdir(), "eddy-cluster-"));
   const path = join(folder, "ledger");
-  writeFileSync(path, "");
-  const read = (): string => readFileSync(path, "utf8");
+  const read = (): string => `${wholeLines(path).join("\n")}\n`;
   const cluster = await NatsCluster.start();
   const broker = new NatsBroker({ url: cluster.urls, replicas: 3 });
   const command = [process.execPath, join(import.meta.dir, "worker_main.ts"), path, ...cluster.urls];
