@@ -40,9 +40,15 @@ const RUNTIMES: [string, string[]][] = [
   ["Deno", [DENO, "run", "--no-prompt", "--allow-net=localhost,127.0.0.1", "--allow-read=."]],
 ];
 
+/**
+ * Deno can report the alert before `@redis/client` listens, and then neither ends the next write nor closes the
+ * socket. So about one connection in 300 learns of it only by its request's timeout.
+ */
+const afterAlert = (name) => `TLS handshake|closed the connection${name === "Deno" ? "|did not answer" : ""}`;
+
 test.each(RUNTIMES)(
   "%s checks certificates, and a script that enqueues ends by itself",
-  async (_, runtime) => {
+  async (name, runtime) => {
     await server.command("FLUSHALL");
     const client = "cert=cert.pem&key=key.pem";
     const outcomes = {
@@ -53,7 +59,7 @@ test.each(RUNTIMES)(
       [`rediss://127.0.0.1:${port}?rejectUnauthorized=false&${client}`]: "accepted",
       [`rediss://localhost:${port}?rejectUnauthorized=true&${client}`]:
         "a certificate that cannot be trusted",
-      [`rediss://localhost:${port}?ca=ca.pem`]: "TLS handshake|closed the connection",
+      [`rediss://localhost:${port}?ca=ca.pem`]: afterAlert(name),
       [`redis://localhost:${port}`]: "closed the connection",
     };
     const output = await $`${runtime} ${import.meta.dir}/tcp_producer.ts ${Object.keys(outcomes)}`
@@ -76,8 +82,9 @@ test("the option rejectUnauthorized accepts any certificate", async () => {
   expect(await broker.queues(5_000).finally(() => broker.close())).toContain("unverified");
 });
 
-test.each(RUNTIMES)("%s survives TLS alerts that race with the first write", async (_, runtime) => {
+test.each(RUNTIMES)("%s survives TLS alerts that race with the first write", async (name, runtime) => {
   const urls = Array(40).fill(`rediss://localhost:${port}?ca=ca.pem`);
   const output = await $`${runtime} ${import.meta.dir}/tcp_producer.ts ${urls}`.cwd(folder.path).text();
-  expect(output.match(/TLS handshake|closed the connection/g)).toHaveLength(urls.length);
+  expect(output.match(new RegExp(afterAlert(name), "g"))).toHaveLength(urls.length);
+  expect(output).toMatch(/TLS handshake|closed the connection/);
 });
