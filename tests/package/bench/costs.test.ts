@@ -47,7 +47,7 @@ const UNSTATED: Readonly<Record<string, number>> = {
   "written per job, at four an hour": 4.0,
   "written per run with five steps": 23,
   "read per dashboard poll, beside 2,000 delayed jobs": 11,
-  "a run with a sleep": 126,
+  "a run with a sleep": 118,
   "a run with a sleep, in batches of 16": 14,
   "a run with a signal": 112,
   "a run with a signal, beside the sleepers": 121,
