@@ -36,7 +36,9 @@ export class RetryNews {
     // The host of a lasting drain sets an alarm for later work.
     const mayTell =
       budget === undefined || (budget.kind === "bounded" && budget.requests.has(DRAIN_REQUESTS));
-    if (mayTell && Math.min(state.retryAt, state.nextJobDueAt) < NEVER) this.#wakeOthers();
+    // A full claim's reply does not say when the next job is due, and `retryAt` knew only the first retry.
+    const mayBeLeft = state.claimSize.wasLastClaimFull || Math.min(state.retryAt, state.nextJobDueAt) < NEVER;
+    if (mayTell && mayBeLeft) this.#wakeOthers();
     await this.#sending;
   }
 

@@ -76,4 +76,33 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       await arrives();
     }, 60_000);
   });
+
+  test("a retry goes on if its worker stops during an earlier retry, which filled its claim", async () => {
+    const work = queue(`q${crypto.randomUUID()}`);
+    const gates = [Promise.withResolvers(), Promise.withResolvers()];
+    const [calls, claims] = [[], []];
+    // A key's next job wakes nobody if the worker before takes it.
+    const options = { ...OPTIONS, concurrency: 1, limits: { perKey: { running: 1 } } };
+    const handled = work.handle(async (job) => {
+      calls.push(`${job.body} ${job.attempt}`);
+      await gates[job.attempt - 1].promise;
+      if (job.attempt === 1) job.retry({ delay: job.body === "late" ? "4s" : 100 });
+    }, options);
+    const appWith = (on) => createJobs({ queues: [handled], broker: () => store.connect(), on, log() {} });
+    const [old, next] = [appWith(), appWith((event) => event.type === "claimed" && claims.push(event))];
+    for (const body of ["late", "soon"]) await old.enqueue(work, body, { key: "ada" });
+    await old.start();
+    await until("the old app runs a job", () => calls.length === 1);
+    await next.start();
+    await until("the next worker is idle", () => name === "nats" || claims.length > 0);
+    await Bun.sleep(200);
+    gates[0].resolve();
+    await until("a retry runs", () => calls.length === 3);
+    const closing = old.close();
+    gates[1].resolve();
+    await closing;
+    await until("the other retry runs", () => calls.length === 4);
+    await next.close();
+    expect(calls.toSorted()).toEqual(["late 1", "late 2", "soon 1", "soon 2"]);
+  }, 60_000);
 });
