@@ -56,6 +56,25 @@ describe.each([...RUNTIMES])("on %s", (runtime) => {
     expect([code, err]).toEqual([1, ".env is not UTF-8 text. Convert it to UTF-8\n"]);
   });
 
+  test("a default may have a reference", async () => {
+    const files = { ".env": "A=host\nB=${NONE:-https://${A}:8443}" };
+    expect(await seen(files)).toEqual(["host", "https://host:8443", null]);
+    expect(await seen(files, ["--no-env-file"])).toEqual([null, null, null]);
+  });
+
+  test("a value that Bun would misread is refused, unless the environment overrides it", async () => {
+    const files = { ".env": "A=env", ".env.local": "B=$A" };
+    await using folder = await scratch(files);
+    await using command = new RunningCommand([...START[runtime], "stats", "--broker=memory:"], {
+      cwd: folder.path,
+      env: { NODE_ENV: "development" },
+    });
+    const { code, err } = await command.ended();
+    expect(code).toBe(1);
+    expect(err).toStartWith("B in .env.local refers to a variable of an earlier file");
+    expect(await seen(files, [], { B: "set" })).toEqual(["env", "set", null]);
+  });
+
   test("a folder called .env is skipped", async () => {
     expect(await seen({ ".env/python": "", ".env.local": "A=1" })).toEqual(["1", null, null]);
   });
