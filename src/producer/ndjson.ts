@@ -84,13 +84,21 @@ export function lineId(ids: string, line: number): string {
  * Each chunk's lines are enqueued before the next chunk is read. So the source is never read faster than the
  * broker takes jobs, and the lines of a slow source don't wait for a batch to fill.
  */
-export async function* ingestLines(
+export function ingestLines(
   chunks: AsyncIterable<Uint8Array>,
+  options: IngestOptions,
+): AsyncGenerator<IngestStep> {
+  return ingestSteps(linesOf(chunks, options.maxBodyBytes, options.maxLines), options);
+}
+
+/** Like {@linkcode ingestLines}, for input that is cut into lines already. */
+export async function* ingestSteps(
+  steps: AsyncIterable<Line[]>,
   options: IngestOptions,
 ): AsyncGenerator<IngestStep> {
   const { maxLines = Number.POSITIVE_INFINITY } = options;
   const split = options.queue.codec === "json" ? new SplitValues() : undefined;
-  for await (const lines of stepsOf(chunks, options.maxBodyBytes)) {
+  for await (const lines of steps) {
     const taken = lines.filter((line) => line.number <= maxLines);
     if (taken.length > 0) {
       const step = { ...(await enqueueLines(taken, options, split)), doneBytes: taken.at(-1)!.end };
@@ -106,16 +114,23 @@ export async function* ingestLines(
 }
 
 /** One step has at most so many lines, so that progress is reported within a large chunk too. */
-const LINES_A_STEP = 1_000;
+export const LINES_A_STEP = 1_000;
 
 /** Cuts chunks into lines, and yields up to {@linkcode LINES_A_STEP} of them at a time. */
-async function* stepsOf(chunks: AsyncIterable<Uint8Array>, maxLineBytes: number): AsyncGenerator<Line[]> {
-  const splitter = new LineSplitter(maxLineBytes);
+export async function* linesOf(
+  chunks: AsyncIterable<Uint8Array>,
+  maxLineBytes: number,
+  maxLines?: number,
+): AsyncGenerator<Line[]> {
+  const splitter = new LineSplitter(maxLineBytes, maxLines);
   for await (const chunk of chunks) {
-    const lines = splitter.push(chunk);
-    for (let from = 0; from < lines.length; from += LINES_A_STEP) {
-      yield lines.slice(from, from + LINES_A_STEP);
+    let lines: Line[] = [];
+    for (const line of splitter.push(chunk)) {
+      if (lines.push(line) < LINES_A_STEP) continue;
+      yield lines;
+      lines = [];
     }
+    if (lines.length > 0) yield lines;
   }
   const last = splitter.end();
   if (last.length > 0) yield last;
@@ -191,39 +206,42 @@ const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 
 /**
  * Cuts chunks into lines at each `\n`. Removes a `\r` before it, and a byte order mark at the very start.
- * Skips blank lines. Never holds more than one line of `maxLineBytes`.
+ * Never holds more than one line of `maxLineBytes`. Skips blank lines, but not beyond `maxLines`, or a request of
+ * blank lines would be read to its end.
  */
 export class LineSplitter {
   readonly #maxLineBytes: number;
+  readonly #maxLines: number;
   #parts: Uint8Array[] = [];
   #size = 0;
   #number = 1;
   /** The bytes of the input up to the next line. */
   #start = 0;
 
-  constructor(maxLineBytes: number) {
+  constructor(maxLineBytes: number, maxLines = Number.POSITIVE_INFINITY) {
+    this.#maxLines = maxLines;
     this.#maxLineBytes = maxLineBytes;
   }
 
-  /** Returns the lines that end in this chunk. */
-  push(chunk: Uint8Array): Line[] {
-    const lines: Line[] = [];
+  /** Yields the lines that end in this chunk. */
+  *push(chunk: Uint8Array): Generator<Line> {
     let from = 0;
     for (let to = chunk.indexOf(NEWLINE); to >= 0; to = chunk.indexOf(NEWLINE, from)) {
-      this.#keep(chunk.subarray(from, to));
-      this.#finish(lines);
+      // A view of each blank line would cost far more than its bytes.
+      if (this.#size === 0 && this.#isSkipped(chunk, from, to)) this.#advance(to - from);
+      else {
+        this.#keep(chunk.subarray(from, to));
+        yield* this.#finish();
+      }
       from = to + 1;
     }
     // A copy, since the reader may reuse the chunk's memory.
-    if (from < chunk.byteLength) this.#keep(chunk.slice(from));
-    return lines;
+    if (from < chunk.byteLength) this.#keep(new Uint8Array(chunk.subarray(from)));
   }
 
   /** Returns the last line if the input ended without a newline. */
   end(): Line[] {
-    const lines: Line[] = [];
-    if (this.#size > 0) this.#finish(lines);
-    return lines;
+    return this.#size > 0 ? this.#finish() : [];
   }
 
   get #isTooLong(): boolean {
@@ -237,15 +255,26 @@ export class LineSplitter {
     else if (part.byteLength > 0) this.#parts.push(part);
   }
 
-  #finish(lines: Line[]): void {
+  #finish(): Line[] {
     const bytes = this.#isTooLong ? undefined : trimmed(joined(this.#parts, this.#size), this.#number === 1);
     const fits = bytes !== undefined && bytes.byteLength <= this.#maxLineBytes;
-    const end = this.#start + this.#size + 1;
-    if (!fits) lines.push({ number: this.#number, bytes: undefined, end });
-    else if (!isBlank(bytes)) lines.push({ number: this.#number, bytes, end });
-    this.#start = end;
+    const isSkipped = fits && this.#isSkipped(bytes, 0, bytes.byteLength);
+    const number = this.#number;
+    this.#advance(this.#size);
     this.#parts = [];
     this.#size = 0;
+    return isSkipped ? [] : [{ number, bytes: fits ? bytes : undefined, end: this.#start }];
+  }
+
+  #isSkipped(bytes: Uint8Array, from: number, to: number): boolean {
+    if (this.#number > this.#maxLines || to - from > this.#maxLineBytes) return false;
+    for (let at = from; at < to; at += 1)
+      if (bytes[at] !== 0x20 && bytes[at] !== 0x09 && bytes[at] !== RETURN) return false;
+    return true;
+  }
+
+  #advance(lineBytes: number): void {
+    this.#start += lineBytes + 1;
     this.#number += 1;
   }
 }
@@ -254,8 +283,4 @@ function trimmed(line: Uint8Array, isFirst: boolean): Uint8Array {
   const from = isFirst && BYTE_ORDER_MARK.every((byte, i) => line[i] === byte) ? 3 : 0;
   const to = line.at(-1) === RETURN ? line.byteLength - 1 : line.byteLength;
   return line.subarray(from, Math.max(from, to));
-}
-
-function isBlank(bytes: Uint8Array): boolean {
-  return bytes.every((byte) => byte === 0x20 || byte === 0x09 || byte === RETURN);
 }

@@ -42,7 +42,8 @@ export class SplitValues {
       return false;
     }
     this.#depth += openBrackets(text);
-    this.#expectsElement = /[[,]$/.test(text);
+    // In an indented value, the next element would be indented too.
+    this.#expectsElement = indent <= this.#indent && /[[,]$/.test(text);
     return true;
   }
 }

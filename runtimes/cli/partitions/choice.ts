@@ -14,7 +14,7 @@ export interface PartitionChoice {
 
 export const PARTITION_FLAGS = {
   partition: { kind: "text", value: "NAME", help: "use only this partition" },
-  for: { kind: "text", value: "KEY", help: "use the partition of this key, to enqueue or to reach one job" },
+  for: { kind: "text", value: "KEY", help: "enqueue for this customer, or reach one job in their partition" },
 } as const satisfies Flags;
 
 /** Returns the name of the flag for a key. `--for` may already be a command's flag for a time. */

@@ -8,7 +8,7 @@ const decoder = new TextDecoder();
 
 function split(chunks: readonly Uint8Array[], maxLineBytes: number): Line[] {
   const splitter = new LineSplitter(maxLineBytes);
-  return [...chunks.flatMap((chunk) => splitter.push(chunk)), ...splitter.end()];
+  return [...chunks.flatMap((chunk) => [...splitter.push(chunk)]), ...splitter.end()];
 }
 
 function readable(lines: readonly Line[]): (readonly [number, string])[] {
