@@ -28,6 +28,8 @@ const ENTRY =
 
 /** @throws {InputError} if dotenv and Bun would read a value differently. */
 export async function parseEnvFile(path: string, text: string): Promise<EnvFile> {
+  // PowerShell's `>>` appends UTF-16 without a byte order mark, which passes for UTF-8 with NULs.
+  if (text.includes("\0")) throw new InputError(`${path} is not UTF-8 text. Convert it to UTF-8`);
   const cutAtHash = new Set<string>();
   const entries = text.replace(/\r\n?/g, "\n").matchAll(ENTRY);
   for (const [, start = "", name = "", quote, quoted = "", rest = ""] of entries) {

@@ -53,6 +53,10 @@ test.each([
   expect(message).not.toContain("hush");
 });
 
+test("a line that PowerShell has appended in UTF-16 is refused", async () => {
+  await expect(read(`A=1\n${Buffer.from("B=2\r\n", "utf16le")}`)).rejects.toThrow("file0 is not UTF-8");
+});
+
 test("a value that ends at a # without a space gets a warning", async () => {
   const [cut, ...others] = await read('A=pass#word\nB=b # note#\nC="c#"#note\nD= # note');
   expect(cut.warning).toBe("A in file0 ends at its #. To keep the rest, use quotes");
