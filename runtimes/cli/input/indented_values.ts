@@ -79,7 +79,8 @@ function linesOfValue({ first, last, depth, size, parts }: OpenValue, maxBytes: 
   const whole = { number: first.number, end: last.end };
   if (size > maxBytes) return [{ ...whole, bytes: undefined }];
   const indented = (indent: number, text: string): Uint8Array => Buffer.from(" ".repeat(indent) + text);
-  if (depth > 0) return parts.map(({ number, end, indent, text }) => ({ number, end, bytes: indented(indent, text) }));
+  if (depth > 0)
+    return parts.map(({ number, end, indent, text }) => ({ number, end, bytes: indented(indent, text) }));
   const text = parts.map((part) => part.text).join("\n");
   // Without its line break, the typo `1 2` would be the valid number 12.
   return [{ ...whole, bytes: indented(first.indent, isJson(text) ? text.replaceAll("\n", "") : text) }];

@@ -44,7 +44,11 @@ export async function* linesOfArray(input: Buffer, maxBytes: number): AsyncGener
   for (const { to, text } of elementsOf(input, maxBytes)) {
     number += 1;
     // A valid string holds no line break.
-    lines.push({ number, end: to, bytes: text === undefined ? text : Buffer.from(text.replaceAll("\n", "")) });
+    lines.push({
+      number,
+      end: to,
+      bytes: text === undefined ? text : Buffer.from(text.replaceAll("\n", "")),
+    });
     if (lines.length < LINES_A_STEP && to - lines[0]!.end < maxBytes) continue;
     yield lines;
     lines = [];
@@ -54,15 +58,21 @@ export async function* linesOfArray(input: Buffer, maxBytes: number): AsyncGener
 
 function* elementsOf(input: Buffer, maxBytes: number): Generator<Element> {
   const { from: start, to: end } = withoutSpace(input, 0, input.length);
-  if (input[start] !== OPEN_ARRAY) throw mistakeAt(input, start, "Expected a JSON array, which begins with [");
+  if (input[start] !== OPEN_ARRAY)
+    throw mistakeAt(input, start, "Expected a JSON array, which begins with [");
   let at = start;
   do {
     const next = endOfElement(input, at + 1);
     const { from, to } = withoutSpace(input, at + 1, next);
     if (next === input.length)
-      throw mistakeAt(input, from, "The array does not end. The input is cut off, or lacks a bracket or a quote");
+      throw mistakeAt(
+        input,
+        from,
+        "The array does not end. The input is cut off, or lacks a bracket or a quote",
+      );
     if (from < to) yield { from, to, text: withoutIndents(input.subarray(from, to), maxBytes) };
-    else if (at > start || input[next] === COMMA) throw mistakeAt(input, at, "The array has a comma too many");
+    else if (at > start || input[next] === COMMA)
+      throw mistakeAt(input, at, "The array has a comma too many");
     at = next;
   } while (input[at] === COMMA);
   if (at + 1 === end) return;
@@ -88,7 +98,7 @@ function endOfElement(input: Buffer, from: number): number {
 function withoutIndents(element: Buffer, maxBytes: number): string | undefined {
   const lines: string[] = [];
   let size = 0;
-  for (let at = 0; at < element.length; ) {
+  for (let at = 0; at < element.length;) {
     const newline = element.indexOf(NEWLINE!, at);
     const end = newline < 0 ? element.length : newline;
     const { from, to } = withoutSpace(element, at, end);

@@ -43,7 +43,8 @@ export async function parseEnvFile(path: string, text: string): Promise<EnvFile>
       refuse("has quotes that do not enclose its value. Close them, or use a kind that the value lacks");
     if (quoted.endsWith("\\") || (quote === '"' && /\\\\[nr]/.test(quoted)))
       refuse("has a double backslash that loaders read differently. Write the value without quotes");
-    if (start.endsWith(":") && quote === undefined && rest === "") refuse("has a colon, but no value. Write =");
+    if (start.endsWith(":") && quote === undefined && rest === "")
+      refuse("has a colon, but no value. Write =");
     if (quote === undefined && /^[^#]*(?<!\s)#/.test(rest)) cutAtHash.add(name);
   }
   const { default: dotenv } = await import("dotenv");
@@ -65,7 +66,9 @@ export function* variablesOf(
     for (const [name, text] of written) {
       if (done.has(name) || present(name) !== undefined) continue;
       let refusal: string | undefined;
-      let warning = cutAtHash.has(name) ? `${name} in ${path} ends at its #. To keep the rest, use quotes` : undefined;
+      let warning = cutAtHash.has(name)
+        ? `${name} in ${path} ends at its #. To keep the rest, use quotes`
+        : undefined;
       const refuse = (why: string): void => {
         refusal ??= `${name} in ${path} ${why}. For a dollar sign, write \\$`;
       };

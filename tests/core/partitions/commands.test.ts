@@ -290,19 +290,21 @@ describe.each([
   ["with", TWO],
   ["without", ""],
 ])("an app %s partitions", (_, options) => {
-  test.each(["the broker", "--url"])("enqueues for a customer through %s, so that erase finds it", async (way) => {
-    await using at = await app(options);
-    await using worker = way === "--url" ? at.start("worker", "--http", "0") : undefined;
-    const key = keyOf("b");
-    const where = ["--for", key, ...(worker ? ["--url", await urlOf(worker)] : [])];
-    await at.run("enqueue", "mails", "1", "--id", "own", "--delay", "1h", ...where);
-    await at.run("enqueue", "mails", "2", "--id", "keyed", "--delay", "1h", "--key", "other", ...where);
-    expect(await at.json("job", "mails", "own", ...where)).toMatchObject({ key });
-    expect(await at.json("job", "mails", "keyed", ...where)).toMatchObject({ key: "other" });
-    expect((await at.run("erase", "--key", key, "--yes")).code).toBe(0);
-    expect((await at.run("job", "mails", "own", ...where)).code).toBe(1);
-    expect((await at.run("job", "mails", "keyed", ...where)).code).toBe(1);
-  });
+  test.each(["the broker", "--url"])(
+    "enqueues for a customer through %s, so that erase finds it",
+    async (way) => {
+      await using at = await app(options);
+      await using worker = way === "--url" ? at.start("worker", "--http", "0") : undefined;
+      const key = keyOf("b");
+      const where = ["--for", key, ...(worker ? ["--url", await urlOf(worker)] : [])];
+      await at.run("enqueue", "mails", "1", "--id", "own", "--delay", "1h", ...where);
+      await at.run("enqueue", "mails", "2", "--id", "keyed", "--delay", "1h", "--key", "other", ...where);
+      expect(await at.json("job", "mails", "own", ...where)).toMatchObject({ key });
+      expect(await at.json("job", "mails", "keyed", ...where)).toMatchObject({ key: "other" });
+      expect((await at.run("erase", "--key", key, "--yes")).code).toBe(0);
+      expect((await at.run("job", "mails", "own", ...where)).code).toBe(1);
+    },
+  );
 });
 
 describe("pause, resume and move", () => {

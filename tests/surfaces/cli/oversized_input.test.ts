@@ -18,11 +18,13 @@ async function enqueue(source: string, ...flags: string[]) {
 
 const ARRAY_BYTES = sized(260_000_000, 2_560_000_000);
 
-test.each([
-  ["with an element on each line", `echo [; yes {}, | head -c ${ARRAY_BYTES}`],
-  ["on one line", `printf [; yes {}, | tr -d '\\n' | head -c ${ARRAY_BYTES}`],
-  ["of blank lines", `echo [; yes '' | head -c ${ARRAY_BYTES}`],
-].slice(0, sized(1, 3)))("too large an array %s is refused", async (_, source) => {
+test.each(
+  [
+    ["with an element on each line", `echo [; yes {}, | head -c ${ARRAY_BYTES}`],
+    ["on one line", `printf [; yes {}, | tr -d '\\n' | head -c ${ARRAY_BYTES}`],
+    ["of blank lines", `echo [; yes '' | head -c ${ARRAY_BYTES}`],
+  ].slice(0, sized(1, 3)),
+)("too large an array %s is refused", async (_, source) => {
   const { code, err } = await enqueue(source);
   expect(err).toContain("The array is larger than 256 MB");
   expect(code).toBe(1);
