@@ -206,8 +206,8 @@ const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 
 /**
  * Cuts chunks into lines at each `\n`. Removes a `\r` before it, and a byte order mark at the very start.
- * Never holds more than one line of `maxLineBytes`. Skips blank lines, but not beyond `maxLines`, or a request of
- * blank lines would be read to its end.
+ * Never holds more than one line of `maxLineBytes`. Skips blank lines, but not beyond `maxLines`, or a
+ * request of blank lines would be read to its end.
  */
 export class LineSplitter {
   readonly #maxLineBytes: number;

@@ -1,6 +1,6 @@
 /**
- * Joins the lines of JSON values that span several. It only finds where a value ends, and keeps its text, since
- * parsing and writing it again would round large numbers.
+ * Joins the lines of JSON values that span several. It only finds where a value ends, and keeps its text,
+ * since parsing and writing it again would round large numbers.
  *
  * @module
  */

@@ -110,7 +110,7 @@ function expanded(
     }
     const end = endOfDefault(text, from);
     if (ending === undefined || end === undefined) {
-      refuse("has a reference in an unknown form. Write ${NAME} or ${NAME:-default}");
+      refuse(`has a reference in an unknown form. Write \${NAME} or \${NAME:-default}`);
       return text;
     }
     value += valueFor(name, true) ?? expanded(text.slice(from, end), valueFor, refuse);

@@ -57,7 +57,7 @@ describe.each([...RUNTIMES])("on %s", (runtime) => {
   });
 
   test("a default may have a reference", async () => {
-    const files = { ".env": "A=host\nB=${NONE:-https://${A}:8443}" };
+    const files = { ".env": `A=host\nB=\${NONE:-https://\${A}:8443}` };
     expect(await seen(files)).toEqual(["host", "https://host:8443", null]);
     expect(await seen(files, ["--no-env-file"])).toEqual([null, null, null]);
   });

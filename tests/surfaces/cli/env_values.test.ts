@@ -1,4 +1,5 @@
 /** Compares the values of `.env` files with those that Bun itself loads. */
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: these are references of .env files
 import { expect, test } from "bun:test";
 import { parseEnvFile, variablesOf } from "../../../runtimes/cli/process/env_values.ts";
 import { scratch } from "./process.ts";
