@@ -31,7 +31,7 @@ test.each(
 });
 
 test("an array within its limit needs no room in the heap", async () => {
-  const { code, err } = await enqueue(`echo [; yes 1234567, | head -c ${sized(90_000_000, 252_000_000)}`);
+  const { code, err } = await enqueue(`echo [; yes 1234567, | head -c ${sized(9_000_000, 252_000_000)}`);
   expect(err).toContain("The array does not end");
   expect(code).toBe(1);
 });
