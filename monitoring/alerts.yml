@@ -1,17 +1,19 @@
 # Alerts for Prometheus. Change the thresholds to what is normal for your jobs.
+# Alerts on attempts use the first source that a queue has: the history of all workers and drains
+# (eddy_queue_*_total), a worker's own counters, or on NATS the counts of recent drains (eddy_queue_recent_*).
 groups:
   - name: eddy
     rules:
       - alert: EddyNoMetrics
-        expr: absent(eddy_claims_total or eddy_queue_acked_total)
+        expr: absent(eddy_broker_up)
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: Prometheus gets no metrics of Eddy
           description: >-
-            For 5 minutes, no worker runs or Prometheus cannot read its metrics. Its page Status > Target health says
-            why. With 401, its token is missing or wrong. If no worker runs, jobs wait until one starts.
+            For 5 minutes, the app is down or Prometheus cannot read its metrics. Its page Status > Target health says
+            why. With 401, its token is missing or wrong.
 
       - alert: EddyBrokerDown
         expr: eddy_broker_up == 0
@@ -48,12 +50,13 @@ groups:
           summary: "{{ $labels.queue }} has {{ $value }} dead letters"
           description: "See why with `eddy dead {{ $labels.queue }}`. Then redrive or clear them."
 
-      # The added 10 keeps a few failures in a quiet queue from counting. NATS has only the workers' own counters.
+      # The added 10 keeps a few failures in a quiet queue from counting.
       - alert: EddyFailingSteps
         expr: >-
           (max by (job, queue) (increase(eddy_queue_failed_steps_total[5m]) / (increase(eddy_queue_runs_total[5m]) + 10))
           or sum by (job, queue) (increase(eddy_failed_steps_total[5m]))
-          / (sum by (job, queue) (increase(eddy_started_total[5m])) + 10)) > 0.25
+          / (sum by (job, queue) (increase(eddy_started_total[5m])) + 10)
+          or max by (job, queue) (eddy_queue_recent_failed_steps / (eddy_queue_recent_started + 10))) > 0.25
         labels:
           severity: warning
         annotations:
@@ -98,17 +101,23 @@ groups:
 
       - alert: EddyManyFailures
         expr: >-
-          sum by (job, queue) (rate(eddy_retried_total[15m]) + rate(eddy_dead_total[15m]))
-          / sum by (job, queue) (rate(eddy_started_total[15m])) > 0.25
+          (max by (job, queue) ((rate(eddy_queue_retried_total[15m]) + rate(eddy_queue_dead_total[15m]))
+          / rate(eddy_queue_runs_total[15m]))
+          or sum by (job, queue) (rate(eddy_retried_total[15m]) + rate(eddy_dead_total[15m]))
+          / sum by (job, queue) (rate(eddy_started_total[15m]))
+          or max by (job, queue) ((eddy_queue_recent_retried + eddy_queue_recent_dead) / eddy_queue_recent_started)) > 0.25
         for: 15m
         labels:
           severity: warning
         annotations:
           summary: "{{ $value | humanizePercentage }} of the jobs of {{ $labels.queue }} fail"
-          description: The worker's log has a line with the error for each of them.
+          description: The log has a line with the error for each of them.
 
       - alert: EddyLostLeases
-        expr: sum by (job, queue) (increase(eddy_lost_total[15m])) > 0
+        expr: >-
+          (max by (job, queue) (increase(eddy_queue_lost_total[15m]))
+          or sum by (job, queue) (increase(eddy_lost_total[15m]))
+          or max by (job, queue) (eddy_queue_recent_lost)) > 0
         labels:
           severity: warning
         annotations:

@@ -8,6 +8,7 @@ import { type Broker, isFullBroker, type QueueSizes } from "../../broker.ts";
 import { BrokerError } from "../../errors.ts";
 import type { Platform } from "../../platform.ts";
 import { TROUBLES } from "../../producer/problems.ts";
+import { RECENT_COUNTS, sumsByQueue } from "../../worker/drain/recent_counts.ts";
 import type { QueueStats } from "../../worker/events.ts";
 import { COUNTS, type Counts, named } from "../../worker/history/entries.ts";
 import type { RunningWorker } from "../../worker/worker.ts";
@@ -236,7 +237,7 @@ const STORED_COUNTERS: readonly (readonly [name: string, help: string, value: (t
   ];
 
 /** Returns the metrics from the histories in the store. Every instance reports the same values. */
-function historyMetrics({ queues, stored, judged }: QueueReports): readonly string[] {
+function historyMetrics({ queues, stored, recent, judged }: QueueReports): readonly string[] {
   const all = [...stored].map(([queue, { totals }]) => ({ queue, totals: named(COUNTS, totals) }));
   return [
     ...STORED_COUNTERS.flatMap(([name, help, value]) =>
@@ -245,6 +246,14 @@ function historyMetrics({ queues, stored, judged }: QueueReports): readonly stri
         "counter",
         `${help}, over all workers`,
         all.map(({ queue, totals }) => [{ queue }, value(totals)]),
+      ),
+    ),
+    ...RECENT_COUNTS.flatMap((name, index) =>
+      metric(
+        `eddy_queue_recent_${snakeCase(name)}`,
+        "gauge",
+        `The increase of eddy_${snakeCase(name)}_total in the drains of the last 10 to 15 minutes`,
+        [...sumsByQueue(recent)].map(([queue, counts]) => [{ queue }, counts[index]]),
       ),
     ),
     ...metric(

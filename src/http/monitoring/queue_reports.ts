@@ -8,6 +8,8 @@ import { QueueAbsentError, shownReason } from "../../errors.ts";
 import type { Platform } from "../../platform.ts";
 import { TROUBLES, type TroubledRuns, troubledRuns } from "../../producer/problems.ts";
 import { diagnoseQueues, type QueueCondition } from "../../worker/diagnosis/diagnose_queues.ts";
+import { fromNote } from "../../worker/drain/last_drain.ts";
+import { type RecentRow, recentRows } from "../../worker/drain/recent_counts.ts";
 import type { QueueStats } from "../../worker/events.ts";
 import {
   activityOf,
@@ -56,6 +58,8 @@ export interface QueueReports {
   readonly queues: readonly QueueReport[];
   /** The histories in the store, by queue. */
   readonly stored: ReadonlyMap<string, StoredHistory>;
+  /** The counts in the notes of drains, where the broker keeps no history. */
+  readonly recent: readonly RecentRow[];
   /** The queues whose broker can tell if they are drained. */
   readonly judged: ReadonlySet<string>;
   /** The number of the worker's selected queues for which the invocation had no request left. */
@@ -136,6 +140,9 @@ export async function reportQueues(
   return {
     queues,
     stored,
+    recent: readings
+      .flatMap(({ drainNote }) => recentRows(fromNote(drainNote)?.recent, platform.wallNow()))
+      .filter(([queue]) => showsHistory && isServed(queue)),
     judged,
     omitted: selected.length - own.length,
     next: undeclared.hasMore ? readings.length : undefined,

@@ -27,6 +27,8 @@ export interface DrainNote extends LastDrain {
   readonly queues?: readonly string[] | undefined;
   /** Pairs of a queue's name and its memo, newest first. See `memos.ts`. */
   readonly memos?: unknown;
+  /** The rows of `recent_counts.ts`. */
+  readonly recent?: unknown;
 }
 
 export type QueueMemos = ReadonlyMap<string, string>;

@@ -7,10 +7,12 @@ import { BrokerError, BrokerRefusedError, shownReason } from "../../errors.ts";
 import { isRateLimited } from "../../loop/polling.ts";
 import type { BudgetView } from "../../loop/views.ts";
 import { settledWithin } from "../../util/async.ts";
+import type { QueueEvents } from "../events.ts";
 import type { HistoryRecorder } from "../history_recorder.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
-import { type DrainNote, isNews, type QueueMemos, type SlowQueues, toNote } from "./last_drain.ts";
+import { type DrainNote, fromNote, isNews, type QueueMemos, type SlowQueues, toNote } from "./last_drain.ts";
+import { recentRows, withDrain } from "./recent_counts.ts";
 import type { DrainReport } from "./report.ts";
 
 /** The longest time that a drain waits for these writes, in milliseconds. */
@@ -38,8 +40,11 @@ export async function recordEnd(
   const slow = report.stopped === "time" ? slowQueues(loop) : undefined;
   for (const recorder of recorders) recorder.warnOfRefusedEnds();
   const busy = recorders.filter(({ isBehind, notedEnd }) => isBehind || notedEnd !== undefined);
+  const withoutHistory = recorders.length === 0 ? loop.queueEvents : [];
   const writes =
-    busy.length > 0 ? flushes(busy, report, budget, slow) : notes(deps, { report, slow }, stored);
+    busy.length > 0
+      ? flushes(busy, report, budget, slow)
+      : notes(deps, { report, slow }, stored, withoutHistory);
   if (writes.length === 0) return report;
   await awaitWrites(deps, writes);
   return { ...report, requests: budget.requests.used, ms: Math.floor(budget.time.elapsedMs) };
@@ -83,8 +88,11 @@ function notes(
   { broker, platform, queues, history, memos, budget: { requests } }: RecordDeps,
   end: Omit<DrainNote, "at">,
   stored: string | undefined,
+  counted: readonly QueueEvents[] = [],
 ): Promise<void>[] {
-  const drain = { at: Math.round(platform.wallNow()), ...end };
+  const at = Math.round(platform.wallNow());
+  const recent = withDrain(recentRows(fromNote(stored)?.recent, at), counted, at);
+  const drain = { at, ...end, ...(recent.length > 0 && { recent }) };
   const names = queues.map(({ handler }) => handler.queue.name);
   // Over an open socket, a call is no request. Only a drain that has claimed jobs can tell.
   const isAffordable = requests.has(1) || (Boolean(end.report?.jobs) && !requests.paysForCalls);

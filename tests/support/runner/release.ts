@@ -29,6 +29,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   "nats-keys": ["brokers/nats/keys", "brokers/nats/programs"],
   nats: ["brokers/nats"],
   brokers: ["brokers"],
+  alerts: ["surfaces/monitoring/drain_alerts_live.test.ts"],
   surfaces: ["surfaces"],
   workers: ["hosts/workers"],
   hosts: ["hosts"],

@@ -171,6 +171,10 @@ describe("the alerts", () => {
     },
     EddyLostLeases: { series: { [`eddy_lost_total${WORKER}`]: "0 0 0 0 1x26" }, from: 4 },
   };
+  /** `drain_alerts.test.ts` has the other alerts of drains. */
+  const IN_DRAINS = ["eddy_queue_lost_total", "eddy_queue_recent_lost"].map(
+    (name) => ["EddyLostLeases", { series: { [name + WORKER]: "0 0 0 0 1x26" }, from: 4 }] as const,
+  );
   /** A worker with which all is well. */
   const HEALTHY: Record<string, string> = {
     [`eddy_claims_total${WORKER}`]: "0+100x30",
@@ -193,7 +197,7 @@ describe("the alerts", () => {
 
   test("fire when they should, and not before", async () => {
     expect(Object.keys(CAUSES).sort()).toEqual(rules.map(({ alert }) => alert).sort());
-    const firing = Object.entries(CAUSES).map(([alert, { series, from }]) => ({
+    const firing = [...Object.entries(CAUSES), ...IN_DRAINS].map(([alert, { series, from }]) => ({
       interval: "1m",
       input_series: seriesOf(series),
       promql_expr_test: [from - 1, from].map((minute) => ({
