@@ -10,6 +10,8 @@ export interface StepAttempt {
   readonly name: string;
   readonly isUndo: boolean;
   readonly attempt: number;
+  /** Resolves with the reason when the run stops waiting for the attempt, whose function may never return. */
+  readonly abandoned: Promise<unknown>;
 }
 
 /** Calls `run`, and returns its result. A replay calls no step, and so no wrapper. */
@@ -22,6 +24,8 @@ export type ReplayRule = (work: (...args: never[]) => unknown, calls: number) =>
 export interface StepHooks {
   wrapper?: StepWrapper;
   replayRule?: ReplayRule;
+  /** Called when the worker stops waiting for the handler, which may never return. */
+  onAbandon?: (reason: unknown) => void;
 }
 
 /** Returns the hooks of a job that a worker has passed to `around`. */
