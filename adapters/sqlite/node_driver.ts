@@ -43,7 +43,7 @@ class NodeDatabase implements FileDatabase {
       | { DatabaseSync: typeof DatabaseSync }
       | undefined;
     if (sqlite === undefined)
-      throw new SqlRefusal("this runtime has no node:sqlite. Use Deno 2.5, Node 26 or another broker");
+      throw new SqlRefusal("this runtime has no node:sqlite. Use Deno 2.9.1, Node 26 or another broker");
     this.#db = new sqlite.DatabaseSync(file);
   }
 

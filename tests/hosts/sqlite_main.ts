@@ -1,5 +1,6 @@
-/** Prints the rows that are left when one SQLite transaction has failed, and the next has not. */
+/** Prints the rows after a failed SQLite transaction and a good one, and the doctor's findings. */
 import process from "node:process";
+import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 
 const file = process.env.FILE as string;
 const source =
@@ -13,4 +14,7 @@ try {
 } catch {
   driver.transaction(() => driver.exec("INSERT INTO rows VALUES ('kept')"));
 }
-console.log(JSON.stringify(driver.prepare("SELECT name FROM rows").all()));
+const broker = new SqliteBroker({ database: source });
+const findings = await broker.diagnostics().inspect?.();
+await broker.close();
+console.log(JSON.stringify({ rows: driver.prepare("SELECT name FROM rows").all(), findings }));

@@ -106,8 +106,11 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
       expect((await run("sqlite_main.ts", sqlite)).err).toContain("this runtime has no node:sqlite");
     });
   else
-    test("SQLite rolls back a failed transaction", async () => {
-      expect(await printed("sqlite_main.ts", sqlite)).toEqual([{ name: "kept" }]);
+    test("SQLite rolls back a failed transaction, and the doctor names one that can corrupt a file", async () => {
+      const { rows, findings } = await printed("sqlite_main.ts", sqlite);
+      expect(rows).toEqual([{ name: "kept" }]);
+      const bug = { message: expect.stringContaining("SQLite 3.49.1 can corrupt the file") };
+      expect(findings).toMatchObject(name.includes(DEPLOY) ? [bug] : []);
     });
 
   test.each([

@@ -1,6 +1,7 @@
 import type { Diagnostics } from "../../kit/core.ts";
 import type { SqliteConnection } from "../connection/connection.ts";
 import type { Statements } from "../tables/statements.ts";
+import { checkWalBug } from "./wal_bug.ts";
 
 /** The jobs of a scratch queue. They are found by index, because a scan would block other queues' writes. */
 const JOBS = [
@@ -25,7 +26,8 @@ export function sqliteDiagnostics(connection: SqliteConnection): Diagnostics {
   return {
     async inspect() {
       await connection.open();
-      return [];
+      const version = connection.sqliteVersion();
+      return version === undefined ? [] : checkWalBug(version);
     },
     deleteScratch: (name) =>
       connection.write("delete the queue", (sql) => deleteQueue(connection, sql, name), false),

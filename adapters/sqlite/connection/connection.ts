@@ -137,6 +137,11 @@ export class SqliteConnection {
     this.#opened?.driver.prepare(statement).run();
   }
 
+  /** Returns undefined if the database is no file. */
+  sqliteVersion(): string | undefined {
+    return this.#opened?.driver.sqliteVersion?.();
+  }
+
   /** Returns a number that changes when another connection commits, or undefined if there can be none. */
   otherCommits(): number | undefined {
     return this.#run("watch", ({ driver }) => driver.otherCommits?.());

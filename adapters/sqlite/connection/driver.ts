@@ -95,6 +95,8 @@ export interface SqlDriver {
   readonly busyTimeoutMs?: number;
   /** Called when the disk was full, before the transaction is tried again. */
   makeRoom?(addsJobs: boolean): void;
+  /** @internal Returns the version of the SQLite that writes the file. */
+  sqliteVersion?(): string;
   /** @internal True if the disk or the database is full. */
   lacksRoom?(): boolean;
   /**

@@ -257,6 +257,10 @@ class FileDriver implements SqlDriver {
     return Number(this.#pagesLeft.get()?.n) < FEW_PAGES || this.#reserve?.hasRoom() === false;
   }
 
+  sqliteVersion(): string {
+    return String(this.#db.prepare("SELECT sqlite_version() AS version").get()?.version);
+  }
+
   otherCommits(): number {
     return Number(this.#dataVersion.get()?.data_version ?? 0);
   }

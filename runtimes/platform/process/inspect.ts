@@ -11,7 +11,7 @@ import { onlyListenersHear } from "./contain_rejections.ts";
 import { vercelToken } from "./vercel_token.ts";
 
 /** The oldest supported version of each runtime. */
-export const OLDEST_VERSIONS = { Bun: "1.3.0", Deno: "2.1.4", Node: "26.0.0" } as const;
+export const OLDEST_VERSIONS = { Bun: "1.3.14", Deno: "2.1.4", Node: "26.0.0" } as const;
 
 /** An idle Bun reports a rejection only after its next timer, however long. So one wait is not enough. */
 const MAX_POLLS = 50;

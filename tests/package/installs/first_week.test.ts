@@ -66,7 +66,7 @@ const BROKERS = {
   NATS: { EDDY_BROKER: nats.url },
 };
 
-describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", "Node"]))(
+describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.14", "Deno", "Deno 2.9.1", "Node"]))(
   "only %s",
   (title) => {
     const [name, version] = title.split(" ");
@@ -179,7 +179,7 @@ describe.each(sized(["Bun", "Deno"], ["Bun", "Bun 1.3.0", "Deno", "Deno 2.5.0", 
     test("an upgrade keeps the waiting jobs", async () => {
       await run(`${tools.eddy} enqueue greetings '{"name":"Early"}'`, "other");
       // This Bun does not stand in for Node in the scripts of a pack.
-      const pack = title === "Bun 1.3.0" ? `${tools.pack} --ignore-scripts` : tools.pack;
+      const pack = title === "Bun 1.3.14" ? `${tools.pack} --ignore-scripts` : tools.pack;
       await run(`sed -i 's/"${VERSION}"/"${NEXT}"/' package.json runtimes/cli/version.ts && ${pack}`, "eddy");
       await run(`${tools.upgrade} && rm -rf node_modules eddy-${VERSION}.tgz && ${tools.frozen}`, "other");
       expect(await run(`${tools.eddy} --version`, "other")).toContain(NEXT);

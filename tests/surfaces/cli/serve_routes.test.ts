@@ -178,7 +178,7 @@ function echoed(url) {
   }).finally(() => socket.close());
 }
 
-describe.each([...RUNTIMES, ...sized([], ["bun 1.3.0"])])("%s", (title) => {
+describe.each([...RUNTIMES, ...sized([], ["bun 1.3.14"])])("%s", (title) => {
   const [runtime, version] = title.split(" ");
   const stack = new AsyncDisposableStack();
   let served: [string, RunningCommand];
