@@ -20,6 +20,7 @@ export interface RedisOptions {
   readonly persist?: boolean;
   /** The lines of a sentinel's configuration file. With them, the server is a sentinel. */
   readonly sentinel?: readonly string[];
+  readonly program?: "valkey-server";
 }
 
 export type Reply = string | number | null | Reply[];
@@ -28,6 +29,7 @@ export class RedisServer {
   readonly port: number;
   readonly url: string;
   readonly #directory: string;
+  readonly #program: string;
   readonly #settings: readonly string[];
   readonly #password: string | undefined;
   #process: KeptProcess | undefined;
@@ -36,6 +38,7 @@ export class RedisServer {
     this.port = port;
     this.url = `redis://127.0.0.1:${port}`;
     this.#directory = directory;
+    this.#program = options.program ?? PROGRAM;
     const settings: Record<string, string> = {
       port: String(port),
       bind: "127.0.0.1",
@@ -60,7 +63,7 @@ export class RedisServer {
   /** Starts the process again with the same port and folder. */
   async restart(): Promise<void> {
     await this.kill();
-    this.#process = await KeptProcess.spawn(program(PROGRAM), this.#settings, this.#directory);
+    this.#process = await KeptProcess.spawn(program(this.#program), this.#settings, this.#directory);
     await this.#process.ready(
       `redis-server on port ${this.port}`,
       async () => (await this.command("PING").catch(() => undefined)) === "PONG",

@@ -1,4 +1,4 @@
-// needs: registry, postgres, redis, nats, rabbitmq
+// needs: registry, postgres, pgbouncer, redis, nats, rabbitmq
 /** Installs Eddy in an app that has the oldest allowed libraries, and runs jobs through each of them. */
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
@@ -8,6 +8,7 @@ import { ROOT } from "../../hosts/inside/process.ts";
 import tools from "../../package.json" with { type: "json" };
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startNats } from "../../support/nats_server.ts";
+import { startPgBouncer } from "../../support/pgbouncer.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { startRabbitMq } from "../../support/rabbitmq_server.ts";
 import { sized } from "../../support/sized.ts";
@@ -95,6 +96,20 @@ describe.each(sized(OLDEST.slice(0, 1), OLDEST).map((libraries) => libraries.joi
       expect(await sh(`timeout 120 node app.ts ${broker} ${url}`, app)).toEndWith(
         "401 422 201\nHello, Ada 🌊!\n2 spans",
       );
+    });
+
+    test("a pooler's refusal keeps its reason", async () => {
+      await using stack = new AsyncDisposableStack();
+      const pooler = stack.adopt(await startPgBouncer(postgres, false), (one) => one.stop());
+      const command = "node node_modules/eddy/dist/runtimes/main.js stats 2>&1 || true";
+      const EDDY_BROKER = pooler.url.replace(/postgres$/, "shop");
+      expect(await sh(command, app, { EDDY_BROKER })).toContain("(no such database: shop)");
+    });
+
+    test("Hono 4 chooses the same routes as Hono 5", async () => {
+      const source = await Bun.file(`${ROOT}/tests/surfaces/http/final_slash.test.ts`).text();
+      await Bun.write(`${app}/slash.test.ts`, source.replace(/"[./]+runtimes\/app\/mod\.ts"/, '"eddy/app"'));
+      expect(await sh("bun test --timeout 180000 ./slash.test.ts", app)).toMatch(/\b[1-9]\d* pass/);
     });
 
     test("a job runs on NATS from Deno, which uses ws", async () => {

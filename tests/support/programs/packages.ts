@@ -53,6 +53,17 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     apt: ["redis-server", "redis-tools"],
     conda: "redis-server",
   },
+  "valkey-server": {
+    need: "redis",
+    programs: { "valkey-server": "usr/bin/valkey-server" },
+    apt: [
+      ...["valkey-server", "valkey-tools", "libc6", "libatomic1", "libcap2", "libgcc-s1", "libjemalloc2"],
+      ...["liblzf1", "libssl3t64", "libstdc++6", "libsystemd0", "libzstd1", "zlib1g"],
+    ],
+    release: "trixie",
+    loader: LOADER,
+    conda: "valkey-server",
+  },
   postgresql: {
     need: "postgres",
     programs: { postgres: "usr/lib/postgresql/*/bin/postgres", initdb: "usr/lib/postgresql/*/bin/initdb" },
