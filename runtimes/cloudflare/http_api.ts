@@ -5,12 +5,12 @@
  */
 
 import type { Hono } from "hono";
-import { getPathNoStrict } from "hono/utils/url";
 import type { Broker } from "../../src/broker.ts";
 import type { Finding } from "../../src/diagnostics.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import { createInvocationApp, type SharedByInvocations } from "../../src/http/app.ts";
 import { isToken } from "../../src/http/auth.ts";
+import { routedPath } from "../../src/http/path.ts";
 import { DrainLock } from "../../src/http/routes/drain.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform } from "../../src/platform.ts";
@@ -68,7 +68,7 @@ export function httpApi(
       let isReady = false;
       const response = await createInvocationApp(appOptions, shared, () => (isReady = true)).fetch(request);
       if (mayHaveChanged(request, response))
-        changed(ONE_QUEUE.exec(getPathNoStrict(request))?.[1]?.replace(/%3a/gi, ":"), isReady);
+        changed(ONE_QUEUE.exec(routedPath(request))?.[1]?.replace(/%3a/gi, ":"), isReady);
       return response;
     };
     try {
@@ -93,7 +93,7 @@ export function httpApi(
 
 function isHealthCheck(request: Request): boolean {
   // The router decodes paths. Their other spellings must not get past the cache.
-  return ["GET", "HEAD"].includes(request.method) && getPathNoStrict(request) === "/health";
+  return ["GET", "HEAD"].includes(request.method) && routedPath(request) === "/health";
 }
 
 /** A request that failed half-way may have enqueued its first lines, and a batch its jobs with free ids. */

@@ -6,6 +6,7 @@
 import type { Context, Hono } from "hono";
 import type { ControlTarget } from "../job/control_target.ts";
 import { forCustomer } from "../job/customers.ts";
+import { withoutFinalSlashes } from "./path.ts";
 import type { QueueRegistry } from "./registry.ts";
 
 /** The key of `/for/KEY`, once that is removed from the request's path. A caller could forge a header. */
@@ -39,7 +40,7 @@ export function serveCustomers(app: Hono): void {
     const url = new URL(c.req.url);
     const customer = customerIn(url.pathname);
     url.pathname = url.pathname.replace(/^\/for\/[^/]+/, "");
-    if (customer === undefined || !FOR_A_KEY.test(url.pathname)) return c.notFound();
+    if (customer === undefined || !FOR_A_KEY.test(withoutFinalSlashes(url.pathname))) return c.notFound();
     return app.fetch(forwarded(c.req.raw, url, customer));
   });
 }

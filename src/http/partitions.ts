@@ -11,6 +11,7 @@ import type { PartitionList } from "../partitions/list.ts";
 import type { Verify } from "../partitions/list_check.ts";
 import { queryOf } from "../util/query.ts";
 import { customerIn, FOR_A_KEY, forwarded } from "./customers.ts";
+import { withoutFinalSlashes } from "./path.ts";
 import { partitionOf } from "./routes/streams.ts";
 
 export interface PartitionApps {
@@ -35,8 +36,9 @@ export function partitionsApp({
 }: PartitionApps): (request: Request) => Promise<Response> {
   return async (request) => {
     const url = new URL(request.url);
-    const [scope, path] = splitPath(url.pathname);
-    url.pathname = path;
+    const [scope, rest] = splitPath(url.pathname);
+    url.pathname = rest;
+    const path = withoutFinalSlashes(rest);
     const forward = async (name: string): Promise<Response> => {
       const own = forwarded(request, url, customerIn(scope));
       partitionOf.set(own, name);

@@ -1,3 +1,5 @@
+import { parseHttpDate } from "./http_date.ts";
+
 /**
  * Returns how long a response asks its caller to wait, in milliseconds, or undefined if it does not say.
  * Reads the header `Retry-After`, which has seconds or a date.
@@ -14,9 +16,7 @@
 export function retryAfterMs({ headers }: { readonly headers: Pick<Headers, "get"> }): number | undefined {
   const value = headers.get("retry-after")?.trim() ?? "";
   if (/^\d{1,9}(\.\d+)?$/.test(value)) return Math.round(Number(value) * 1_000);
-  // `Date.parse` would read `-1` or `5, 5` as a day in 2001.
-  if (!value.includes(":")) return undefined;
   // Both dates are the server's, so its clock need not be right.
-  const ms = Date.parse(value) - Date.parse(headers.get("date") ?? "");
+  const ms = parseHttpDate(value) - parseHttpDate(headers.get("date") ?? "");
   return Number.isNaN(ms) ? undefined : Math.max(0, ms);
 }

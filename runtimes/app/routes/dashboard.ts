@@ -8,6 +8,7 @@ import * as v from "valibot";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { shortTokenFault } from "../../../src/http/auth.ts";
 import { partitionsApp, splitPath } from "../../../src/http/partitions.ts";
+import { withoutFinalSlashes } from "../../../src/http/path.ts";
 import { callable, options, validate } from "../../../src/util/validate.ts";
 import type { Host, RouteHandler, Tokens } from "../host.ts";
 import { apiToken } from "../options/options.ts";
@@ -77,7 +78,7 @@ export function dashboardRoute<Own extends Host>(
     const headers = new Headers(request.headers);
     const [scope, path] = splitPath(pathname.slice(base.length));
     // A stream has a token of its own.
-    if (authorize !== undefined && path !== "/v1/stream") {
+    if (authorize !== undefined && withoutFinalSlashes(path) !== "/v1/stream") {
       const hasToken = token && !isShort && (await hasBearer(request, token));
       const access = hasToken ? true : await accessOf(request, authorize);
       if (typeof access === "object") {

@@ -95,7 +95,8 @@ export function eventResponder(worker: RunningWorker, platform: Platform): Event
     const body = isRead ? eventStream({ worker, platform, isWanted, textOf, gone: request.signal }) : null;
     const headers = {
       "Content-Type": "text/event-stream",
-      "Cache-Control": "no-store",
+      // A proxy that compresses the events would hold them back.
+      "Cache-Control": "no-store, no-transform",
       // By default nginx collects a response before it passes it on.
       "X-Accel-Buffering": "no",
     };

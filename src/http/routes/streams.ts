@@ -24,7 +24,10 @@ import { idOf } from "./jobs.ts";
 /** The partition that `partitions.ts` has sent a request to. A caller could forge a header. */
 export const partitionOf: WeakMap<Request, string> = new WeakMap();
 
-export const STREAM_PARAMETERS = options({ token: v.string("a stream token") });
+export const STREAM_PARAMETERS = options({
+  token: v.string("a stream token"),
+  edits: v.optional(v.literal("1", "1, which only eddy/stream sends")),
+});
 export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined, "whole milliseconds")) });
 
 /** Returns the route for browsers. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import {
   type FinishReason,
   type LanguageModelUsage,
@@ -15,6 +16,7 @@ import {
 import type { Run } from "../../define/run.ts";
 import { describeThrown, NotSupportedError, PermanentError } from "../../errors.ts";
 import { isPermanent } from "../../job/running/permanent_errors.ts";
+import { parseHttpDate } from "../../util/http_date.ts";
 import {
   callbacksOfCall,
   type ModelPart,
@@ -227,8 +229,13 @@ function blamesPrompt(error: unknown): boolean {
  */
 function retryAfterMs(error: unknown): number | undefined {
   const { responseHeaders, cause } = Object(error);
-  const { "retry-after-ms": exact, "retry-after": after } = responseHeaders ?? cause?.responseHeaders ?? {};
-  const given = [Number.parseFloat(exact), Number.parseFloat(after) * 1_000, Date.parse(after) - Date.now()];
+  const { "retry-after-ms": exact, "retry-after": after = "" } =
+    responseHeaders ?? cause?.responseHeaders ?? {};
+  const given = [
+    Number.parseFloat(exact),
+    Number.parseFloat(after) * 1_000,
+    parseHttpDate(after) - Date.now(),
+  ];
   const ms = given.find((one) => !Number.isNaN(one));
   return ms !== undefined && ms >= 0 ? Math.ceil(ms) : undefined;
 }
