@@ -1,6 +1,7 @@
 # Alerts for Prometheus. Change the thresholds to what is normal for your jobs.
 # Alerts on attempts use the first source that a queue has: the history of all workers and drains
 # (eddy_queue_*_total), a worker's own counters, or on NATS the counts of recent drains (eddy_queue_recent_*).
+# Without last_over_time, one failed scrape would begin the 15 minutes of EddyManyFailures again.
 groups:
   - name: eddy
     rules:
@@ -105,7 +106,8 @@ groups:
           / rate(eddy_queue_runs_total[15m]))
           or sum by (job, queue) (rate(eddy_retried_total[15m]) + rate(eddy_dead_total[15m]))
           / sum by (job, queue) (rate(eddy_started_total[15m]))
-          or max by (job, queue) ((eddy_queue_recent_retried + eddy_queue_recent_dead) / eddy_queue_recent_started)) > 0.25
+          or max by (job, queue) ((last_over_time(eddy_queue_recent_retried[2m]) + last_over_time(eddy_queue_recent_dead[2m]))
+          / last_over_time(eddy_queue_recent_started[2m]))) > 0.25
         for: 15m
         labels:
           severity: warning

@@ -252,7 +252,7 @@ function historyMetrics({ queues, stored, recent, judged }: QueueReports): reado
       metric(
         `eddy_queue_recent_${snakeCase(name)}`,
         "gauge",
-        `The increase of eddy_${snakeCase(name)}_total in the drains of the last 10 to 15 minutes`,
+        `The increase of eddy_${snakeCase(name)}_total in the drains of the last 9 to 12 minutes`,
         [...sumsByQueue(recent)].map(([queue, counts]) => [{ queue }, counts[index]]),
       ),
     ),

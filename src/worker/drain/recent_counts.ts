@@ -1,5 +1,5 @@
 /**
- * The counts of the last quarter of an hour, which drains keep in their note if the broker has no history. Pure.
+ * The counts of the last ten minutes or so, which drains keep in their note without a history. Pure.
  *
  * They are no running totals. Of two drains that overlap, the later note lacks the counts of the other. A total
  * would then fall, and Prometheus would take all of it for new work.
@@ -15,9 +15,10 @@ export const RECENT_COUNTS = ["started", "retried", "dead", "lost", "failedSteps
 /** A queue's counts in the period that begins at this Unix time. */
 export type RecentRow = readonly [queue: string, from: number, counts: readonly number[]];
 
-const PERIOD_MS = 5 * MINUTE_MS;
-const WINDOW_MS = 3 * PERIOD_MS;
-const MAX_ROWS = 150;
+const PERIOD_MS = 3 * MINUTE_MS;
+/** With a longer window, a lone failure would last until `EddyManyFailures` fires. */
+const WINDOW_MS = 4 * PERIOD_MS;
+const MAX_ROWS = 200;
 
 /** Returns the stored rows that still count. */
 export function recentRows(stored: unknown, wallNow: number): RecentRow[] {

@@ -10,10 +10,10 @@ test("counts add up, and none lasts the 15 minutes after which an alert fires", 
   for (let minute = 0; minute < 60; minute++)
     rows = withDrain(recentRows(rows, minute * MINUTE), [{ queue: "work", counters }], minute * MINUTE);
   const sumsAt = (minute) => sumsByQueue(recentRows(rows, minute * MINUTE)).get("work");
-  expect(rows).toHaveLength(3);
-  expect(sumsAt(59)).toEqual([30, 15, 0, 0, 0]);
-  expect(sumsAt(69)).toEqual([10, 5, 0, 0, 0]);
-  expect(sumsAt(70)).toBeUndefined();
+  expect(rows).toHaveLength(4);
+  expect(sumsAt(59)).toEqual([24, 12, 0, 0, 0]);
+  expect(sumsAt(68)).toEqual([6, 3, 0, 0, 0]);
+  expect(sumsAt(69)).toBeUndefined();
 });
 
 test.each([[undefined], ["text"], [[null, 5, ["work"]]]])("a note with %j has no counts", (stored) => {

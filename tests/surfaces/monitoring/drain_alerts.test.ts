@@ -28,8 +28,10 @@ test.each(await drainedApps(stack))("$name", async ({ api, cron, alerts }) => {
     eval_time: `${MINUTES}m`,
     exp_samples: alerts.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })),
   };
-  const input_series = [...series].map(([series, values]) => ({ series, values: values.join(" ") }));
-  const tests = [{ interval: "3m", input_series, promql_expr_test: [raised] }];
+  // Prometheus scrapes twice a minute, and one scrape fails.
+  const scrapes = (values) => values.flatMap((value) => Array(6).fill(value)).with(20, "stale");
+  const input_series = [...series].map(([series, values]) => ({ series, values: scrapes(values).join(" ") }));
+  const tests = [{ interval: "30s", input_series, promql_expr_test: [raised] }];
   await using folder = await scratch({ "test.yml": JSON.stringify({ rule_files: [ALERTS], tests }) });
   const promtool = Bun.spawnSync([program("promtool"), "test", "rules", folder.file("test.yml")]);
   expect(promtool.exitCode, `${promtool.stdout}${promtool.stderr}`).toBe(0);
