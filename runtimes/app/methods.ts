@@ -22,7 +22,7 @@ import type { KeyLimitOptions } from "../../src/define/limits.ts";
 import type { JobResult, Returning } from "../../src/define/result_type.ts";
 import type { SignalName } from "../../src/define/wait_options.ts";
 import { queueWith } from "../../src/job/broker_kinds.ts";
-import { withBody } from "../../src/job/enqueue/new_jobs.ts";
+import { ID, withBody } from "../../src/job/enqueue/new_jobs.ts";
 import {
   cancelGroup,
   findGroup,
@@ -62,7 +62,7 @@ import {
   peekPage,
   redriveQueue,
 } from "../../src/producer/whole_queues.ts";
-import { validate } from "../../src/util/validate.ts";
+import { validate, validateValue } from "../../src/util/validate.ts";
 import type { SavedJournal } from "../../src/workflow/check.ts";
 import {
   type ChangedJob,
@@ -250,13 +250,15 @@ export class Methods {
    *
    * @throws {NotSupportedError} when the broker cannot find single jobs. So do the methods below.
    */
-  find(queue: QueueName, id: string): Promise<JobDetails | undefined> {
-    return this.#calls.read(queue, (producer, to) => producer.singleJobs.find(to, id), nothing);
+  async find(queue: QueueName, id: string): Promise<JobDetails | undefined> {
+    assertId(id, "find");
+    return await this.#calls.read(queue, (producer, to) => producer.singleJobs.find(to, id), nothing);
   }
 
   /** Returns a run's journal as plain JSON, for `replay` of `eddy/testing`. Undefined if it has none. */
-  journal(queue: QueueName, id: string): Promise<SavedJournal | undefined> {
-    return this.#calls.read(queue, (producer, to) => producer.singleJobs.journal(to, id), nothing);
+  async journal(queue: QueueName, id: string): Promise<SavedJournal | undefined> {
+    assertId(id, "journal");
+    return await this.#calls.read(queue, (producer, to) => producer.singleJobs.journal(to, id), nothing);
   }
 
   /**
@@ -274,6 +276,7 @@ export class Methods {
     id: string,
     options?: ResultOptions,
   ): Promise<JobResult<Result>> {
+    assertId(id, "result");
     const waiting = resultUntilClose(this.#app.produce, this.#calls.queue(queue), id, options);
     return (await waiting) as JobResult<Result>;
   }
@@ -286,6 +289,7 @@ export class Methods {
    * undoes its steps, and it keeps its record.
    */
   async cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
+    assertId(id, "cancel");
     return (await this.#calls.control(queue, "cancel", (target) => cancelJob(target, id), unchanged)).was;
   }
 
@@ -296,6 +300,7 @@ export class Methods {
    * @throws {RunRefusedError} for a failed run that must not go on. See `jobs.resume`.
    */
   async runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
+    assertId(id, "runNow");
     return (await this.#calls.control(queue, "runNow", (target) => runJobNow(target, id), unchanged)).was;
   }
 
@@ -303,8 +308,9 @@ export class Methods {
    * Deletes a job or a run in any state, with the children that it waits for, and frees its id. Nothing is
    * undone. Returns false if it was not found.
    */
-  delete(queue: QueueName, id: string): Promise<boolean> {
-    return this.#calls.change(
+  async delete(queue: QueueName, id: string): Promise<boolean> {
+    assertId(id, "delete");
+    return await this.#calls.change(
       queue,
       async (producer, to) => deleteJob(await producer.singleJobs.openFull(to, "delete"), id),
       () => false,
@@ -317,8 +323,9 @@ export class Methods {
    * @throws {UnknownJobError} when there is no such job. So do the next two methods.
    * @throws {RunRefusedError} when it has ended, or is a plain job.
    */
-  pause(queue: QueueName, id: string): Promise<RunStatus> {
-    return this.#calls.control(queue, "pause", (target) => pauseRun(target, id));
+  async pause(queue: QueueName, id: string): Promise<RunStatus> {
+    assertId(id, "pause");
+    return await this.#calls.control(queue, "pause", (target) => pauseRun(target, id));
   }
 
   /**
@@ -327,8 +334,9 @@ export class Methods {
    *
    * @throws {RunRefusedError} when the run has started something after that failure, such as an undo.
    */
-  resume(queue: QueueName, id: string): Promise<RunStatus> {
-    return this.#calls.control(queue, "resume", (target) => resumeRun(target, id));
+  async resume(queue: QueueName, id: string): Promise<RunStatus> {
+    assertId(id, "resume");
+    return await this.#calls.control(queue, "resume", (target) => resumeRun(target, id));
   }
 
   /**
@@ -338,6 +346,7 @@ export class Methods {
    * @throws {RunRefusedError} when it has no such call, or when an earlier step was undone.
    */
   async restart(queue: QueueName, id: string, options: RestartOptions = {}): Promise<RunStatus> {
+    assertId(id, "restart");
     const own = validate(RESTART, options, `to restart run ${id}`);
     return await this.#calls.control(queue, "restart", (target) => restartRun(target, id, own));
   }
@@ -348,8 +357,13 @@ export class Methods {
    * @param queue the queue that its members were enqueued to.
    * @throws {NotSupportedError} when the broker does not store groups. So do the next two methods.
    */
-  group(queue: QueueName, id: string): Promise<GroupDetails | undefined> {
-    return this.#calls.read(queue, async (producer, to) => findGroup(await producer.seen(to), id), nothing);
+  async group(queue: QueueName, id: string): Promise<GroupDetails | undefined> {
+    assertId(id, "group");
+    return await this.#calls.read(
+      queue,
+      async (producer, to) => findGroup(await producer.seen(to), id),
+      nothing,
+    );
   }
 
   /** Returns a page of the queue's groups that have not ended, in the order of their ids. */
@@ -363,8 +377,9 @@ export class Methods {
   }
 
   /** Drops a group and its `whenDone` job. Its members go on. Returns false if there is no such group. */
-  cancelGroup(queue: QueueName, id: string): Promise<boolean> {
-    return this.#calls.change(
+  async cancelGroup(queue: QueueName, id: string): Promise<boolean> {
+    assertId(id, "cancelGroup");
+    return await this.#calls.change(
       queue,
       async (producer, to) => cancelGroup(await producer.seen(to), id),
       () => false,
@@ -527,4 +542,9 @@ const NAMES = Object.getOwnPropertyNames(Methods.prototype).filter((name) => nam
 export function methodsOf(app: App): ProducerMethods {
   const methods = new Methods(app);
   return Object.fromEntries(NAMES.map((name) => [name, Reflect.get(methods, name).bind(methods)])) as never;
+}
+
+/** Otherwise an adapter would refuse the id in its stored form, and with the rules for that form. */
+function assertId(id: string, verb: string): void {
+  validateValue("id", ID, id, `for ${verb}`);
 }

@@ -10,13 +10,18 @@ import type { RawBody } from "../broker.ts";
 import type { BodyIssue } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
 import { copyOfQueue } from "./handler_kinds.ts";
-import { isTextTooDeep, jsonOf, MAX_REPEATED_IN_BODY, shownPath, TOO_DEEP } from "./json.ts";
+import { isTextTooDeep, shownPath, tooDeep } from "./json.ts";
 import { JsonLossError, jsonLossIn } from "./json_losses.ts";
 import { jsonMistake } from "./json_mistakes.ts";
+import { jsonOf, tooLong } from "./json_refusals.ts";
+import { type JsonRules, MAX_BODY_LENGTH } from "./json_size.ts";
 import { expectsDate, keyOf, messagesFor } from "./schema_messages.ts";
 
 /** How a queue's bodies are read: as JSON values, as text, or as plain bytes. */
 export type Codec = "json" | "text" | "bytes";
+
+const NEW_BODY: JsonRules = { maxRepeated: MAX_BODY_LENGTH };
+const STORED_BODY: JsonRules = { ...NEW_BODY, mayBeDeep: true };
 
 const encoder = new TextEncoder();
 const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -66,25 +71,25 @@ export function joined<B extends ArrayBufferLike>(
  *
  * @param onLoss gets the error for a part that JSON has lost. By default that is thrown.
  * @throws {TypeError} when the codec cannot hold the value.
+ * @throws {TooLargeError} when no broker takes a body of that size.
  */
 export function encodeBody(codec: Codec, value: unknown, onLoss?: (error: TypeError) => void): RawBody {
   switch (codec) {
-    case "json": {
-      const json = withinDepth(toJson(value));
-      const loss = jsonLossIn("The body", value);
-      if (loss !== undefined && onLoss === undefined) throw loss;
-      if (loss !== undefined) onLoss?.(loss);
-      return json;
-    }
+    case "json":
+      return jsonOfBody(value, NEW_BODY, () => {
+        const loss = jsonLossIn("The body", value);
+        if (loss !== undefined && onLoss === undefined) throw loss;
+        if (loss !== undefined) onLoss?.(loss);
+      });
     case "text":
       if (typeof value !== "string") {
         throw new TypeError(
           `The body is ${kind(value)}, but the queue takes text. Give a string, or use the codec "json"`,
         );
       }
-      return wellFormed(value);
+      return wellFormed(withinLength(value));
     case "bytes":
-      if (value instanceof Uint8Array) return value;
+      if (value instanceof Uint8Array) return withinLength(value);
       throw new TypeError(`The body is ${kind(value)}, but the queue takes bytes. Give a Uint8Array`);
   }
 }
@@ -95,13 +100,22 @@ export function encodeBody(codec: Codec, value: unknown, onLoss?: (error: TypeEr
  * @throws {TypeError} when JSON cannot hold the value.
  */
 export function toJson(value: unknown): string {
-  const text = jsonOf("The body", value, MAX_REPEATED_IN_BODY);
+  return jsonOfBody(value, STORED_BODY);
+}
+
+function jsonOfBody(value: unknown, rules: JsonRules, check?: () => void): string {
+  const text = jsonOf("The body", value, rules, check);
   if (text !== undefined) return text;
   throw new TypeError(`The body cannot be written as JSON: it is ${kind(value)}. Use plain data`);
 }
 
+function withinLength<Body extends RawBody>(body: Body): Body {
+  if (body.length > MAX_BODY_LENGTH) throw tooLong("The body", body.length, MAX_BODY_LENGTH, "bytes");
+  return body;
+}
+
 function withinDepth(json: string): string {
-  if (isTextTooDeep(json)) throw new TypeError(TOO_DEEP);
+  if (isTextTooDeep(json)) throw tooDeep("The body");
   return json;
 }
 

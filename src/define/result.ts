@@ -9,6 +9,8 @@ import { isRecord } from "../util/validate.ts";
 import type { Job } from "./job.ts";
 import { boundedJson, whyNotJson } from "./json.ts";
 import { isSealed, lossesOf } from "./json_losses.ts";
+import { tooLong } from "./json_refusals.ts";
+import { TooLongError } from "./json_size.ts";
 import { hasRegisteredClasses, registeredNameOf } from "./value_classes.ts";
 import { decodeValue, type ValueUse } from "./values.ts";
 
@@ -23,17 +25,16 @@ const OPAQUE = /^\[object (Map|Set|RegExp|Promise|ArrayBuffer|Blob|File|Response
 
 /** Returns a handler's result as JSON. If it cannot be kept, logs and returns the reason instead. */
 export function writeResult(job: Pick<Job, "log">, value: unknown): string | undefined {
-  const { json, why: fault } = keepableJson(value);
-  const length = json?.length ?? 0;
+  const { json, why: fault, length } = keepableJson(value, MAX_RESULT_LENGTH);
   const { bytes, other = bytes ?? sealedClassIn(value, json) } = lossesOf(value, json ?? "");
   if (other !== undefined)
     job.log.warn(
       `The handler's result has an instance of ${other}, which becomes a plain object. Return plain data`,
     );
-  if (fault === undefined && length <= MAX_RESULT_LENGTH) return json;
+  if (fault === undefined && length === undefined) return json;
   const why = fault
     ? `${fault}. Return plain data`
-    : `has ${length} characters, and ${MAX_RESULT_LENGTH} can be kept. Store the data elsewhere and return a reference to it`;
+    : `has at least ${length} characters, and ${MAX_RESULT_LENGTH} can be kept. Store the data elsewhere and return a reference to it`;
   const reason = `The handler's result ${why}`;
   job.log.warn(reason);
   return lostResult(reason);
@@ -44,15 +45,19 @@ export function lostResult(reason: string): string {
   return JSON.stringify({ [LOST]: reason });
 }
 
-/** Returns a value as JSON, or why JSON would lose it. */
-function keepableJson(value: unknown): { readonly json?: string | undefined; readonly why?: string } {
+/** Returns a value as JSON, or why JSON would lose it, or a `length` that it has at least and may not have. */
+function keepableJson(
+  value: unknown,
+  maxLength: number,
+): { readonly json?: string | undefined; readonly why?: string; readonly length?: number } {
   try {
-    const json = boundedJson(value);
+    const json = boundedJson(value, { maxLength });
     const opaque = json?.includes("{}") || hasRegisteredClasses() ? opaqueClassIn(value) : undefined;
     return opaque === undefined
       ? { json }
       : { why: `cannot be written as JSON: it has an instance of ${opaque}` };
   } catch (error) {
+    if (error instanceof TooLongError) return { length: error.length };
     return { why: `cannot be written as JSON: ${whyNotJson(error)}` };
   }
 }
@@ -92,8 +97,9 @@ function opaqueClassIn(value: unknown): string | undefined {
 }
 
 /** @param what begins the message of the error for a value that JSON cannot hold. */
-export function plainJson(value: unknown, what: string): string {
-  const { json, why = "cannot be written as JSON" } = keepableJson(value);
+export function plainJson(value: unknown, what: string, maxLength: number): string {
+  const { json, why = "cannot be written as JSON", length } = keepableJson(value, maxLength);
+  if (length !== undefined) throw tooLong(`${what}: its value`, length, maxLength);
   if (json === undefined) throw new InvalidOptionError(`${what}: its value ${why}. Send plain data`);
   const { bytes } = lossesOf(value, json);
   if (bytes !== undefined)

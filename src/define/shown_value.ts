@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAX_LEVELS, MAX_REPEATED } from "./json.ts";
+import { MAX_LEVELS, MAX_REPEATED } from "./json_size.ts";
 import { classNamed, registeredNameOf } from "./value_classes.ts";
 import { dataOf } from "./value_copies.ts";
 import { NESTED_TOO_DEEPLY, storedLengthOf } from "./values.ts";

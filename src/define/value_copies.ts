@@ -30,7 +30,9 @@ const copies: WeakMap<object, Losses> = new WeakMap();
 const undecoded: WeakMap<object, StoredInstance> = new WeakMap();
 
 /** Returns devalue's reducers for one value. Without a `source` for its errors, they refuse to make a copy. */
-export function reducers(source: string | undefined): Record<string, (part: unknown) => unknown> {
+export function reducers(
+  source: string | undefined,
+): Record<"Instance" | "Copy", (part: unknown) => unknown> {
   const inInstances = new Set<unknown>();
   const withCode = new Map<unknown, boolean>();
   const hasCodeOnce = (part: unknown): boolean => {

@@ -258,7 +258,11 @@ export async function jsonOptionsOf<S extends v.GenericSchema>(
   schema: S,
   maxBytes = MAX_OPTIONS_BYTES,
 ): Promise<v.InferOutput<S>> {
-  const bytes = await readLimited(request, maxBytes);
+  return parsedOptions(await readLimited(request, maxBytes), schema);
+}
+
+/** Like {@linkcode jsonOptionsOf}, for a body that has been read. */
+export function parsedOptions<S extends v.GenericSchema>(bytes: Uint8Array, schema: S): v.InferOutput<S> {
   let value: unknown = {};
   try {
     const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);

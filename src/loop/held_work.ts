@@ -162,14 +162,18 @@ export function verdictSize(verdict: Verdict | Save): number {
   const { enqueue, messages } = verdict;
   const keep = verdict.kind === "ack" ? verdict.keep : undefined;
   if (keep === undefined && enqueue === undefined && messages === undefined) return saved;
-  const followUps = enqueue?.reduce((sum, { job }) => sum + jobSize(job), 0) ?? 0;
+  const followUps = enqueue?.reduce((sum, { job }) => sum + jobSize(job) + headersSize(job.headers), 0) ?? 0;
   return saved + followUps + (keep?.result?.length ?? 0) + (JSON.stringify(messages)?.length ?? 0);
 }
 
-/** Returns how many characters a new job adds to a request. */
+/** Returns how many characters a new job adds to a request, besides its headers. */
 export function jobSize({ body, saved, opens, records }: NewJob): number {
   const carried = (opens ?? records) ? JSON.stringify([opens, records]).length : 0;
   return body.length + (saved?.length ?? 0) + carried;
+}
+
+export function headersSize(headers: NewJob["headers"]): number {
+  return Object.entries(headers).reduce((sum, [name, value]) => sum + name.length + value.length, 0);
 }
 
 export interface Claim {

@@ -11,16 +11,17 @@ import type { QueueRef } from "../define/enqueue_options.ts";
 import { hasPlainHandler } from "../define/handler_kinds.ts";
 import { keepDoneOf } from "../define/options.ts";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
-import { assertAllFit, jobSize } from "../job/enqueue/new_jobs.ts";
+import { assertAllFit } from "../job/enqueue/new_jobs.ts";
 import { withHeader } from "../job/groups/headers.ts";
 import { marksForChildren } from "../job/key_marks.ts";
 import { withEntry } from "../job/list/entries.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { assertNotOwnId } from "../job/running/own_id.ts";
+import { headersSize, jobSize } from "../loop/held_work.ts";
 import type { Call } from "./journal/journal.ts";
 import { controlValue } from "./journal/signals.ts";
 
-/** One request carries about this many jobs and messages, and this many characters of bodies. */
+/** One request carries about this many jobs and messages, and this many characters of bodies and headers. */
 const MAX_ITEMS = 500;
 const MAX_SIZE = 250_000;
 /** A save is not repeated for longer than this, in milliseconds. */
@@ -89,7 +90,7 @@ export class RunOutbox {
       job: sent,
       dedupeWindowMs,
     });
-    this.#size += jobSize(sent);
+    this.#size += jobSize(sent) + headersSize(sent.headers);
     this.needsVerdict ||= !isRepeatable(planned);
     return job.id;
   }
@@ -134,7 +135,7 @@ export class RunOutbox {
   }
 
   confirm(jobs = 0, messages = 0): void {
-    for (const { job } of this.#jobs.splice(0, jobs)) this.#size -= jobSize(job);
+    for (const { job } of this.#jobs.splice(0, jobs)) this.#size -= jobSize(job) + headersSize(job.headers);
     this.#messages.splice(0, messages);
   }
 }

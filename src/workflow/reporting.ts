@@ -3,14 +3,15 @@
  *
  * @module
  */
-import { boundedJson, jsonOf } from "../define/json.ts";
+import { boundedJson } from "../define/json.ts";
+import { jsonOf } from "../define/json_refusals.ts";
+import { MAX_LOGGED_LENGTH } from "../define/json_size.ts";
 import { namedError } from "../define/on_error.ts";
 import type { Run } from "../define/run.ts";
 import { describeThrown } from "../errors.ts";
 import type { Halt, JournalEntry } from "../job/saved_run.ts";
 import { storedForm } from "../job/streams/chunks.ts";
 import type { Log } from "../log.ts";
-import { invalid } from "../util/validate.ts";
 import type { Attempts } from "./attempts.ts";
 import { type Call, isStep } from "./journal/journal.ts";
 import type { RunJob } from "./run_job.ts";
@@ -19,6 +20,7 @@ import type { RunState } from "./suspension.ts";
 /** The most characters of a journal's lines together, and of one line. */
 const MAX_LOG_LENGTH = 50_000;
 const MAX_LINE_LENGTH = 1_000;
+const MAX_PROGRESS_LENGTH = 64_000;
 const SAVE_WITHIN_MS = 1_000;
 
 const LOG_IS_FULL = { level: "warn", text: "Further lines are only in the worker's log" } as const;
@@ -44,9 +46,10 @@ export function reporting(
   return {
     log: { debug: job.log.debug, info: logs("info"), warn: logs("warn"), error: logs("error") },
     progress(value: unknown): void {
-      const [run, json] = [live(), jsonOf("The progress", value) ?? "null"];
-      if (json.length > 64_000)
-        throw invalid("value", value, "for run.progress", "expected at most 64,000 characters");
+      const [run, json] = [
+        live(),
+        jsonOf("The progress", value, { maxLength: MAX_PROGRESS_LENGTH }) ?? "null",
+      ];
       if (run === undefined) return;
       run.text.set({ progress: JSON.parse(json) });
       job.save(SAVE_WITHIN_MS, true);
@@ -83,9 +86,11 @@ export function reportHalt({ context, delivery, journal }: RunState, halt: Halt,
 
 function asText(fields: unknown): string | undefined {
   try {
-    return boundedJson(fields, (_, value) =>
-      value instanceof Error ? describeThrown(value) : typeof value === "bigint" ? String(value) : value,
-    );
+    return boundedJson(fields, {
+      maxLength: MAX_LOGGED_LENGTH,
+      replacer: (_, value) =>
+        value instanceof Error ? describeThrown(value) : typeof value === "bigint" ? String(value) : value,
+    });
   } catch {
     return "(fields that JSON cannot hold)";
   }

@@ -14,7 +14,7 @@ import {
   type Signal,
 } from "../broker.ts";
 import type { EnqueueOptions } from "../define/enqueue_options.ts";
-import { encodeValue } from "../define/values.ts";
+import { encodeSentValue, encodeValue } from "../define/values.ts";
 import {
   InboxFullError,
   InvalidOptionError,
@@ -112,7 +112,7 @@ const RESERVE = MOST_SIGNALS_LENGTH - MAX_INBOX_LENGTH;
 export function encodeMessage(id: string, name: string, value: unknown = true): EncodedValue {
   if (value instanceof EncodedValue) return value;
   const what = `Cannot send message "${name}" to run ${id}: its value`;
-  return new EncodedValue(encodeValue(value, what, Infinity, `Message "${name}"`));
+  return new EncodedValue(encodeSentValue(value, what, MAX_SIGNAL_LENGTH, `Message "${name}"`));
 }
 
 /** See `jobs.send`. */
@@ -138,10 +138,6 @@ export async function sendMessage(
       `${what}: the ${broker.name} broker does not support workflows. Use another broker`,
     );
   const { json } = encodeMessage(id, name, value);
-  if (json.length > MAX_SIGNAL_LENGTH)
-    throw new TooLargeError(
-      `${what}: its value has ${json.length} characters, and ${MAX_SIGNAL_LENGTH} are allowed. Store the data elsewhere and send a reference to it`,
-    );
   const { again: givenAgain = false, ...job } = start ?? { body: undefined };
   const again = validateValue("again", flag, givenAgain, purpose);
   const timing = again && TIMINGS.find((option) => Reflect.get(job, option) !== undefined);

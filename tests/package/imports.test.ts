@@ -221,6 +221,7 @@ describe("the walls", () => {
     "src/define/failed_job.ts",
     "src/define/json.ts",
     "src/define/json_losses.ts",
+    "src/define/json_size.ts",
     "src/error_secrets.ts",
     "src/job/error_groups.ts",
     "src/job/list/types.ts",

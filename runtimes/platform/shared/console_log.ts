@@ -4,6 +4,7 @@
  * @module
  */
 import { boundedJson } from "../../../src/define/json.ts";
+import { MAX_LOGGED_LENGTH } from "../../../src/define/json_size.ts";
 import { withoutSecrets } from "../../../src/error_secrets.ts";
 import type { LogLevel, LogSink } from "../../../src/log.ts";
 
@@ -31,7 +32,7 @@ export function jsonLine(head: LogHead, fields: Record<string, unknown>): string
 
 /** Returns a field of a log line as JSON. Throws if it cannot be written. */
 export function fieldJson(value: unknown): string | undefined {
-  return boundedJson(value, jsonValue);
+  return boundedJson(value, { maxLength: MAX_LOGGED_LENGTH, replacer: jsonValue });
 }
 
 /** Replaces values that JSON does not have. An error's own `toJSON` may return its whole request. */

@@ -9,9 +9,8 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { RawBody } from "../../broker.ts";
 import { byteLength, encodeBody, malformed } from "../../define/body.ts";
-import { isValueTooDeep, TOO_DEEP } from "../../define/json.ts";
 import type { QueueDefinition } from "../../define/queue.ts";
-import { InvalidBodyError } from "../../errors.ts";
+import { InvalidBodyError, TooLargeError } from "../../errors.ts";
 import { JOB_OPTIONS } from "../../job/enqueue/new_jobs.ts";
 import { RefusedJobsError, TAKEN_ID_CURE, whatIsStored } from "../../producer/taken_ids.ts";
 import { fromBase64 } from "../../util/base64.ts";
@@ -20,13 +19,15 @@ import { forCaller } from "../customers.ts";
 import {
   assertNoParameters,
   CHANGE_METHODS,
-  jsonOptionsOf,
+  parsedOptions,
   Refusal,
+  readLimited,
   refuseOption,
   refuseOtherMethods,
 } from "../request.ts";
 import { REQUEST_ID } from "../request_id.ts";
 import { timedOptions } from "../times.ts";
+import { assertBatchSize, bodyTooLarge } from "./batch_size.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 
 const JOB = timedOptions({
@@ -55,23 +56,16 @@ export function batchRoute({
   routes.post("/queues/:queue/batch", async (c) => {
     assertNoParameters(c, "The jobs and their options are JSON in the request's body");
     const queue = forCaller(c, registry.define(c.req.param("queue")));
-    const { requestId, jobs } = await jsonOptionsOf(c.req.raw, BATCH_OPTIONS, maxRequestBytes);
-    if (jobs.length > maxLines) {
-      throw new Refusal(
-        413,
-        "too-large",
-        `The request has more than ${maxLines} jobs. Send several requests`,
-      );
-    }
+    const json = await readLimited(c.req.raw, maxRequestBytes);
+    assertBatchSize(json, maxLines, maxBodyBytes);
+    const { requestId, jobs } = parsedOptions(json, BATCH_OPTIONS);
     try {
       const raw = jobs.map(({ body, bodyBase64, ...job }, index) => ({
         ...job,
         body: bodyBase64 === undefined ? storedBodyOf(queue, index, body) : fromBase64(bodyBase64),
       }));
       const large = raw.findIndex(({ body }) => byteLength(body) > maxBodyBytes);
-      if (large >= 0) {
-        throw new Refusal(413, "too-large", `The body of job ${large} is larger than ${maxBodyBytes} bytes`);
-      }
+      if (large >= 0) throw bodyTooLarge(large, maxBodyBytes);
       const enqueued = await producer.enqueueRaw(queue, raw, requestId);
       // The client sends a single job here too.
       if (jobs.length === 1 && !enqueued[0]?.duplicate && !jobs[0]?.delay) onReadyJob?.();
@@ -96,9 +90,9 @@ export function batchRoute({
 /** Returns a body as the queue stores it. */
 export function storedBodyOf({ name, codec }: QueueDefinition, index: number, body: unknown): RawBody {
   try {
-    if (isValueTooDeep(body)) throw new TypeError(TOO_DEEP);
     return encodeBody(codec, body);
   } catch (error) {
+    if (error instanceof TooLargeError) throw error;
     const { reason, issues } = malformed(error);
     throw new InvalidBodyError(name, index, reason, issues);
   }

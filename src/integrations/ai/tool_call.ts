@@ -12,7 +12,7 @@ import {
   type ToolResultPart,
   type UIMessageChunk,
 } from "ai";
-import { jsonOf } from "../../define/json.ts";
+import { jsonOf } from "../../define/json_refusals.ts";
 import type { Step } from "../../define/run.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError } from "../../errors.ts";
 import { MAX_OUTPUT, storedForm } from "../../job/streams/chunks.ts";
@@ -86,12 +86,14 @@ export async function callTool(
     result = undefined;
     for await (result of outputs) onPreliminary(result);
   }
-  const shown = JSON.parse(jsonOf(`Tool ${toolName} has run, but its result`, result) ?? "null");
+  const shown = JSON.parse(
+    jsonOf(`Tool ${toolName} has run, but its result`, result, { maxLength: MAX_OUTPUT }) ?? "null",
+  );
   if (storedForm(chunkOf(call, { shown }), "run.write").length > MAX_OUTPUT)
     throw new TooLargeError(`Tool ${toolName} has run, but its result has over ${MAX_OUTPUT} characters`);
   const output = await tool.toModelOutput?.({ toolCallId, input, output: result });
   return {
     shown,
-    ...(output && { output: JSON.parse(jsonOf(`The output of tool ${toolName}`, output) as string) }),
+    ...(output && { output: JSON.parse(jsonOf(`The output of tool ${toolName}`, output, {}) as string) }),
   };
 }

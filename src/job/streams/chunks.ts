@@ -15,7 +15,7 @@ export const MAX_OUTPUT = 250_000;
 export function storedForm(content: unknown, method: string): string {
   if (typeof content === "string") return storedText(content);
   if (content === undefined) throw invalid("value", content, `for ${method}`, "expected a string or JSON");
-  return storedJson(plainJson(content, `Cannot call ${method}`));
+  return storedJson(plainJson(content, `Cannot call ${method}`, MAX_OUTPUT));
 }
 
 export function textOf(chunks: readonly Chunk[]): string {

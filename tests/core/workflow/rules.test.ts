@@ -318,7 +318,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
       [() => {}, "it is a function"],
       [Symbol(), "a symbol"],
       [[Promise.resolve()], "not awaited"],
-      ["x".repeat(1_100_000), "has 1100002 bytes"],
+      ["x".repeat(1_100_000), "has at least 1100000 bytes"],
       ["€".repeat(400_000), "has 1200002 bytes"],
     ])("another value fails its step at once (%#)", async (value, message) => {
       const one = await app(host, (run, { see }) => run.step("load", () => see(1) && value));

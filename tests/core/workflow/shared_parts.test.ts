@@ -6,7 +6,7 @@ import { testJobs } from "../../../runtimes/testing.ts";
 import { encodeBody } from "../../../src/define/body.ts";
 import type { Job } from "../../../src/define/job.ts";
 import { shownResult, shownValue } from "../../../src/define/shown_value.ts";
-import { decodeValue, encodeValue } from "../../../src/define/values.ts";
+import { decodeValue, encodeExactly, encodeValue } from "../../../src/define/values.ts";
 import { plainError } from "../../../src/util/plain_error.ts";
 import { sized } from "../../support/sized.ts";
 import { app } from "./app.ts";
@@ -64,7 +64,7 @@ describe("at ten times the stored size, the work is at most twelve times as much
   test.each(Object.keys(SHAPES) as (keyof typeof SHAPES)[])("%s", (shape) => {
     const worst = { reads: 0, shown: 0, characters: 0, refusals: 0 };
     for (let seed = 1; seed <= sized(3, 100); seed++) {
-      const [small, large] = [measure(shape, seed, 40), measure(shape, seed, 400)];
+      const [small, large] = [measure(shape, seed, 32), measure(shape, seed, 320)];
       expect(large.size / small.size).toBeWithin(9, 12);
       for (const work of Object.keys(worst) as (keyof typeof worst)[]) {
         const growth = (large[work] / small[work]) * (10 / (large.size / small.size));
@@ -103,7 +103,7 @@ describe("a workflow", () => {
   test("refuses views that would copy one buffer again and again", () => {
     const buffer = new ArrayBuffer(1_000_000);
     const views = Array.from({ length: 10_000 }, () => new Uint8Array(buffer));
-    expect(() => encodeValue(views, "It")).toThrow("has at least 18000000 bytes");
+    expect(() => encodeValue(views, "It")).toThrow("has at least 2020000 bytes");
   });
 
   test("stores 1,000 levels, and refuses what the runtime could not read", () => {
@@ -112,7 +112,7 @@ describe("a workflow", () => {
       "It",
     );
     expect(encodeValue(decodeValue(json), "It")).toBe(json);
-    expect(() => encodeValue(chain(200_000), "It")).toThrow("nested too deeply");
+    expect(() => encodeValue(chain(200_000), "It")).toThrow("more than 1000 levels");
     const deep = JSON.stringify({
       "eddy:value": [...Array.from({ length: 200_000 }, (_, at) => [at + 1]), 0],
     });
@@ -122,7 +122,7 @@ describe("a workflow", () => {
 });
 
 describe("a page", () => {
-  const stored = (value: unknown) => decodeValue(encodeValue(value, "It"), "shown");
+  const stored = (value: unknown) => decodeValue(encodeExactly(value)!, "shown");
   const text = "x".repeat(100_000);
 
   test.each([
@@ -133,7 +133,7 @@ describe("a page", () => {
   ])("cuts %s", (_, value, mark) => {
     const shown = JSON.stringify(shownValue(stored(value)));
     expect(shown).toContain(mark);
-    expect(shown.length).toBeLessThan(15 * encodeValue(value, "It").length);
+    expect(shown.length).toBeLessThan(15 * encodeExactly(value)!.length);
   });
 
   test("shows equal texts of plain JSON, and the shared parts of a result, in full", () => {
