@@ -99,8 +99,9 @@ test.each([
   ["text", "x".repeat(17e6)],
   ["bytes", new Uint8Array(17e6)],
 ])("a body that no broker takes is too large with the codec %s", async (codec, body) => {
-  await using jobs = testJobs(createJobs({ queues: [plain.handle(() => {})], log() {} }));
-  const error = await jobs.enqueue(queue("files", { codec }), body).catch((error) => error);
+  const files = queue("files", { codec }).handle(() => {});
+  await using jobs = testJobs(createJobs({ queues: [files], log() {} }));
+  const error = await jobs.enqueue(files, body).catch((error) => error);
   expect(error).toBeInstanceOf(TooLargeError);
   expect(error.message).toStartWith("Job 0 for queue files: The body has at least 1700000");
 });

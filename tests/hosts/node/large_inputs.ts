@@ -56,7 +56,7 @@ const OTHERS = {
 async function main(name) {
   const broker = new MemoryBroker({ now: Date.now });
   const [use, shape] = name.split(": ");
-  let value;
+  let value: unknown;
   const keepDone = { for: "1h" };
   const plain = queue("plain").handle(() => "fine", { keepDone });
   const returning = queue("returning").handle(() => value, { keepDone });
