@@ -5,6 +5,8 @@
  */
 import { MAX_LEVELS, TooLongError } from "./json_size.ts";
 
+const LONG_LIST = 10_000;
+
 /** A lower bound for the size of a value, as JSON and in devalue's form. */
 export class ValueSize {
   readonly #most: number;
@@ -22,6 +24,20 @@ export class ValueSize {
   add(part: unknown): void {
     this.#size += this.#sizeOf(part);
     this.assertRoom(0);
+    if (Array.isArray(part) && part.length > LONG_LIST) this.#assertRowsFit(part);
+  }
+
+  /** Looks ahead, because listing the keys of a long list takes seconds. Its rows are added later. */
+  #assertRowsFit(list: readonly unknown[]): void {
+    const seen = new Set<unknown>();
+    let size = 0;
+    for (let at = 0; at in list; at += 1) {
+      const row = list[at];
+      if (Object.getPrototypeOf(row ?? 0) !== Object.prototype || seen.has(row)) continue;
+      seen.add(row);
+      size += this.#sizeOf(row);
+      if (size > this.#most) throw new TooLongError(size, this.#most);
+    }
   }
 
   assertRoom(more: number): void {
