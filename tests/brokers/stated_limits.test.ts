@@ -63,7 +63,7 @@ describe.each(Object.keys(BROKERS))("%s", (name) => {
       if (intact.length === 2) throw new PermanentError("Refused");
     });
     const { jobs, work } = app;
-    await expect(jobs.enqueue(work, `${body}x`)).rejects.toThrow(`at most ${bytes}`);
+    await expect(jobs.enqueue(work, `${body}x`)).rejects.toThrow(new RegExp(`(at most|and) ${bytes}\\b`));
     await jobs.enqueue(work, body, { headers: { trace: "t".repeat(4_000) } });
     await app.drainUntil("it was redriven", async () => (await jobs.redrive(work)).redriven === 1);
     await app.drainUntil("it has run again", () => intact.length === 3);
