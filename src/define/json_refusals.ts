@@ -22,7 +22,7 @@ export function jsonOf(
   check?: () => void,
 ): string | undefined {
   try {
-    measureJson(value, rules);
+    if (!measureJson(value, rules)) return undefined;
   } catch (error) {
     throw refusalOf(what, error);
   }

@@ -52,9 +52,9 @@ export class TooLongError extends RangeError {
   }
 }
 
-/** Throws one of the errors above as soon as the value is known to break a rule. */
-export function measureJson(value: unknown, rules: JsonRules): void {
-  new Measurement(rules).add({ "": value }, "", 0);
+/** Throws one of the errors above as soon as the value breaks a rule. Returns false if it has no JSON. */
+export function measureJson(value: unknown, rules: JsonRules): boolean {
+  return new Measurement(rules).add({ "": value }, "", 0);
 }
 
 /** Follows a value as `JSON.stringify` would, but enters each long part only once, and stops at a limit. */
