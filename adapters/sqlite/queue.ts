@@ -43,6 +43,7 @@ import { type FoundRow, findJob, newestJob } from "./admin/find.ts";
 import { foundJobOf, overdueIn, peekJobs, sizesOf } from "./admin/inspect.ts";
 import { belowLast, clearRelatives, clearSlice, drawLine, redriveSlice, runJobNow } from "./admin/manage.ts";
 import { moveIn, moveOut } from "./admin/move.ts";
+import { peekPage } from "./admin/pages.ts";
 import { changeRefs, jobOfRef } from "./admin/refs.ts";
 import { isSearch, searchJobs } from "./admin/search.ts";
 import { Slices } from "./admin/slices.ts";
@@ -228,7 +229,8 @@ export class SqliteQueue implements BrokerQueue {
     if (isSearch(state, options)) {
       return searchJobs((fn) => this.#read("peek", fn), state, limit, options);
     }
-    return this.#read("peek", (tables, now) => peekJobs(tables, state, limit, options, now));
+    const list = options.after === undefined || options.search ? peekJobs : peekPage;
+    return this.#read("peek", (tables, now) => list(tables, state, limit, options, now));
   }
 
   async clear(states: readonly ClearedState[]): Promise<number> {

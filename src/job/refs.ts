@@ -10,6 +10,14 @@ import { readSaved } from "./saved.ts";
 
 const RUN_REF = /^run-([\da-z]{13,30})$/;
 
+/** Returns these jobs with their bodies, if they are still as they were shown. */
+export async function findListed(queue: FullQueue, jobs: readonly PeekedJob[]): Promise<PeekedJob[]> {
+  const found: PeekedJob[] = [];
+  for (const left = jobs.flatMap(({ ref }) => ref ?? []); left.length > 0;)
+    found.push(...(await queue.findRefs(left.splice(0, MAX_REFS), true)));
+  return found;
+}
+
 /** Changes these jobs in order, if they are still as they were shown. Returns the changed ones. */
 export async function changeListed(
   queue: FullQueue,

@@ -1,19 +1,21 @@
 /**
- * Pages through the jobs of a state, or those of one key. Brokers list only from the front, so a cursor names
- * the last job of its page. If that job has left, the next page begins at the front again, and skips none.
+ * Pages through the jobs of a state, or those of one key. A cursor holds the broker's bookmark. Without
+ * bookmarks, a broker lists only from the front, and a cursor names the last job of its page. If that job has
+ * left, the next page begins at the front again, and skips none.
  *
  * @module
  */
 import * as v from "valibot";
-import type { JobState, PeekedJob } from "../broker.ts";
+import type { JobState, PeekedJob, PeekOptions } from "../broker.ts";
 import { TooLargeError } from "../errors.ts";
 import { assertFullFor, queueWith } from "../job/broker_kinds.ts";
-import type { ControlTarget } from "../job/control_target.ts";
+import { type ControlTarget, isFullTarget } from "../job/control_target.ts";
+import { findListed } from "../job/refs.ts";
 import { storedId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
 import { peekedBodies, type ShownBodies } from "./body_start.ts";
 
-/** Each page reads those before it too, so pages end after this many jobs. */
+/** Without bookmarks, each page reads those before it too. So pages end after this many jobs. */
 export const MAX_DEPTH = 10_000;
 
 /** Returns the most jobs that a call on many jobs lists. A platform with limits has little memory too. */
@@ -21,9 +23,11 @@ export function maxListed({ platform }: ControlTarget): number {
   return Number.isFinite(platform.limits.requests) ? MAX_DEPTH : 100_000;
 }
 
+/** Begins a cursor that holds a bookmark. */
+const AFTER = "after-";
 const CURSOR_HELP = "the cursor of an earlier page";
 export const PAGE_CURSOR = v.optional(
-  v.pipe(v.string(CURSOR_HELP), v.regex(/^(\d{1,5}-\w+)?$/, CURSOR_HELP)),
+  v.pipe(v.string(CURSOR_HELP), v.regex(/^(\d{1,5}-\w+|after-[\w.]{1,200})?$/, CURSOR_HELP)),
 );
 
 interface JobQuery {
@@ -38,31 +42,43 @@ export async function pageOfJobs(
   state: JobState,
   query: JobQuery,
 ): Promise<{ readonly jobs: readonly PeekedJob[]; readonly cursor?: string }> {
-  const [depth = 0, last] = query.cursor?.split("-") ?? [];
+  const { cursor = "" } = query;
+  const after = cursor === "" || cursor.startsWith(AFTER) ? cursor.slice(AFTER.length) : undefined;
+  const [depth = 0, last] = after === undefined ? cursor.split("-") : [];
   if (Number(depth) >= MAX_DEPTH)
     throw new TooLargeError(
       `Pages end after ${MAX_DEPTH} jobs, and there are more. Add a key, or use counts`,
     );
   // New jobs may have moved the last one back.
   const limit = 2 * Number(depth) + query.limit + 1;
-  const all = await firstJobs(target, state, { ...query, limit });
+  // Only refs can get a page its bodies afterwards, and jobs that are done have none.
+  const addsBodies =
+    after === undefined && query.withBodies === true && state !== "done" && isFullTarget(target);
+  const all = await firstJobs(target, state, {
+    ...query,
+    limit,
+    after,
+    ...(addsBodies && { withBodies: false }),
+  });
   // Ready jobs with keys change places, so there a mark stands for all the jobs before it too.
   const firstKey = state === "ready" ? all.findIndex(({ key }) => key !== undefined) : -1;
   const marks: string[] = [];
   for (const [index, job] of all.entries())
     marks.push(hashOf(`${firstKey >= 0 && index >= firstKey ? marks.at(-1) : ""} ${identityOf(job)}`));
   const from = marks.indexOf(last as string) + 1;
-  const jobs = all.slice(from, from + query.limit);
-  const end = from + jobs.length;
+  const page = all.slice(from, from + query.limit).map(({ bookmark, ...job }) => job);
+  const end = from + page.length;
+  const jobs = addsBodies ? await findListed(target.queue, page) : page;
   if (end === all.length && end < limit) return { jobs };
-  return { jobs, cursor: `${end}-${marks[end - 1]}` };
+  const bookmark = all[end - 1]?.bookmark;
+  return { jobs, cursor: bookmark === undefined ? `${end}-${marks[end - 1]}` : AFTER + bookmark };
 }
 
 /** Returns fewer than `limit` jobs only if it has searched the whole state. */
 export async function firstJobs(
   target: ControlTarget,
   state: JobState,
-  { key, limit, withBodies }: JobQuery,
+  { key, limit, withBodies, after }: JobQuery & Pick<PeekOptions, "after">,
   isWanted: (job: PeekedJob) => boolean = () => true,
 ): Promise<PeekedJob[]> {
   const queue = queueWith(target, "peek");
@@ -73,6 +89,7 @@ export async function firstJobs(
       ...peekedBodies(withBodies),
       search,
       isKey: search !== undefined,
+      after,
     });
     const hits = jobs.filter((job) => (search === undefined || job.key === search) && isWanted(job));
     const distinct = [...new Map(hits.map((job) => [identityOf(job), job])).values()];

@@ -66,7 +66,7 @@ function withShownValues<T extends { readonly value?: unknown }>(items: readonly
 /** A job can wait for a thousand children. A list shows this many of its waits. */
 const LISTED_WAITS = 10;
 
-export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" | "signals"> {
+export interface ListedJob extends Omit<PeekedJob, "body" | "bookmark" | "result" | "saved" | "signals"> {
   /** Why a job became a dead letter, or why it waits for a retry. */
   readonly error?: string;
   /** The first of the job's `waitCount` waits. */

@@ -68,7 +68,7 @@ export function periodTails(
   return `.later.${time}.${kind ?? "*"}.later.*.${level === undefined ? "*" : priorityOf(level)}.*`;
 }
 
-function digitsOf(time: number): string[] {
+export function digitsOf(time: number): string[] {
   return [
     ...Math.max(0, 4 ** DIGITS - 1 - time)
       .toString(4)

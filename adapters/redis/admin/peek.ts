@@ -19,40 +19,50 @@ const WHOLE = -1;
 const LEVELS = { high: 0, normal: 1, low: 2 } as const;
 
 /** A stored job's text, and the `AT` of its ref. See `format/refs.ts`. */
-type FoundJob = readonly [text: string, at: string];
+type FoundJob = readonly [text: string, at: string, ...unknown[]];
+
+/** A job that a list has found. Only a page has its index in the state, and its stamp. See `pages.ts`. */
+export type ListedJob = readonly [text: string, at: string, index: number, stamp: string];
+
+/** A list begins behind this many jobs, or behind the dead letter with this number. */
+export interface ListStart {
+  readonly index?: number;
+  readonly deadNumber?: number;
+}
 
 /** See `PEEK`. */
-type StepReply = [string, string[], number, number, number, string | 0, string | 0];
+type StepReply = [string, string[], number, number, number, string | 0, string | 0, (number | string)[]?];
 
 /**
  * Lists jobs. A step sees a limited number of jobs and a reply holds `maxBytes`, so this may take several
  * requests.
  */
-export async function peekJobs(
+export async function listJobs(
   run: ScriptCaller,
-  prefix: string,
   state: JobState,
   limit: number,
   options: PeekOptions,
   maxBytes: number,
-): Promise<PeekedJob[]> {
+  { index: start = 0, deadNumber = 0 }: ListStart = {},
+): Promise<ListedJob[]> {
   const { withBodies = true, bodyBytes, newestFirst = false, search = "", isKey = false } = options;
   // An escaped byte is stored as three, and base64 can be cut after every fourth.
   const kept = withBodies ? (bodyBytes === undefined ? WHOLE : 4 * bodyBytes) : 0;
   const wanted = JSON.stringify((isKey ? search : lowerCase(search)).toWellFormed());
   const most = Math.min(Math.floor(limit), MAX_PEEKED);
+  const isPage = options.after !== undefined;
   // Jobs move forward between two steps, as others are claimed or come due. So these read the last ones again.
-  const rereads = isKey || (state === "delayed" && !search);
+  const rereads = isKey || (isPage && state !== "dead") || (state === "delayed" && !search);
   // By their records, so that a job counts once. A list that lost its repeats later would look like the end.
-  const found = new Map<string, string>();
+  const found = new Map<string, ListedJob>();
   /** The most jobs that the next step finds again. */
   let repeats = 0;
   /**
    * The number of the last dead letter that was read. Others may delete any before it, so steps count from
    * it.
    */
-  let reached = 0;
-  let [skipped, stride, left, lastBytes, scale] = [0, 0, 1, 0, isKey ? KEY_SEARCH_SCALE : 1];
+  let reached = deadNumber;
+  let [skipped, stride, left, lastBytes, scale] = [start, 0, 1, 0, isKey ? KEY_SEARCH_SCALE : 1];
   while (left > 0 && found.size < most) {
     if (reached > 0) skipped = 0;
     const missing = most - found.size + repeats;
@@ -71,17 +81,21 @@ export async function peekJobs(
         isKey,
         options.withoutPaced,
         before === 0,
+        skipped + before === start,
+        isPage,
       ].map(String);
     const useful = search ? scale * SEARCH.steps : Math.ceil(missing / stride);
     // The steps share the reply, and their jobs may be somewhat larger than the last ones.
     const steps = stepsFor(left, stride, argsOf, Math.min(useful, (0.8 * maxBytes) / lastBytes, MAX_STEPS));
     for (const args of steps) args.push(String(Math.floor(maxBytes / steps.length)));
     for (const reply of await run.all(PEEK, steps)) {
-      const [, records, seen, unseen, bytes, lastSkipped, lastSeen] = reply as StepReply;
+      const [, records, seen, unseen, bytes, lastSkipped, lastSeen, spots = []] = reply as StepReply;
       // Dead letters have left since the step before, so this one began too far back.
       if (Number(lastSkipped) > reached) break;
-      for (let at = 0; at < records.length; at += 2)
-        found.set(records[at] as string, records[at + 1] as string);
+      for (let at = 0; at < records.length; at += 2) {
+        const text = records[at] as string;
+        found.set(text, [text, records[at + 1] as string, Number(spots[at]), String(spots[at + 1])]);
+      }
       const passed = Math.ceil(seen * (rereads ? 0.9 : 1));
       repeats = Math.min(seen - passed, records.length / 2);
       reached = Math.max(reached, Number(lastSeen));
@@ -91,7 +105,7 @@ export async function peekJobs(
     }
     if (options.inFewRequests) scale *= 2;
   }
-  return readPeeked(prefix, state, [...found].slice(0, most));
+  return [...found.values()].slice(0, most);
 }
 
 /** Returns the jobs that a script found, in the order in which they would be claimed. */

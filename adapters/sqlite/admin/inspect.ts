@@ -22,7 +22,7 @@ export function sizesOf({ sql, queue, state }: Tables, now: number): QueueSizes 
   const waiting = Number(row.waiting);
   const { pausedUntil, rules } = state;
   const next =
-    sql.nextReady.get(queue, 1) ?? sql.dueRows.get(queue, now, 1) ?? sql.firstWaiting.get(queue, 1);
+    sql.nextReady.get(queue, 1) ?? sql.dueRows.get(queue, now, 1) ?? sql.firstWaiting.get(queue, 0, 1);
   return {
     ready: Number(row.ready) + due + waiting,
     delayed: Number(row.delayed) - due,

@@ -54,7 +54,7 @@ function newBatch(tables: Tables, limit: number, now: number): MovedBatch | unde
     rows.push(...statement.all(queue, ...params, limit - rows.length));
   for (const level of [0, 1, 2]) add(sql.firstReady, level);
   add(sql.dueRows, now);
-  add(sql.firstWaiting);
+  add(sql.firstWaiting, 0);
   add(sql.delayedUpTo, now, Number.MAX_SAFE_INTEGER);
   add(sql.deadUpTo, Number.MAX_SAFE_INTEGER);
   if (rows.length === 0) return undefined;

@@ -135,8 +135,8 @@ export function heldRows({ sql, queue }: Tables): SqlRow[] {
 }
 
 /** Returns the first rows of jobs that wait for others of their key, without their bodies. */
-export function waitingRows({ sql, queue }: Tables, most: number): SqlRow[] {
-  const seqs = sql.firstWaiting.all(queue, most).map((row) => Number(row.seq));
+export function waitingRows({ sql, queue }: Tables, most: number, afterSeq = 0): SqlRow[] {
+  const seqs = sql.firstWaiting.all(queue, afterSeq, most).map((row) => Number(row.seq));
   return rowsAt(sql.look, seqs);
 }
 

@@ -52,6 +52,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
   const LOOK = `seq, state, level, attempts, enqueued_at, due_at, died_at, id, headers, error, saved, key,
     turn, retry_at, mailbox`;
   const LOOK_DONE = "n, level, attempts, enqueued_at, done_at, id, headers, saved, result, key";
+  const DELAYED_AFTER = "state = 'delayed' AND (due_at, seq) > (?, ?)";
   // The texts that a search looks at, with a character in between that none of them has.
   const ID_AND_KEY = "id || char(65535) || coalesce(key, '') || char(65535)";
   const WITH_ERROR = `${ID_AND_KEY} || coalesce(error, '')`;
@@ -389,11 +390,20 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     bodyStart: onJobs("SELECT substr(body, 1, ?) AS body FROM eddy_jobs WHERE seq = ?"),
     peekReady: select(LOOK, "eddy_ready", "level = ? AND state = 'ready'", "seq"),
     // Only `seq`, because SQLite sorts all waiting jobs.
-    firstWaiting: seqs("eddy_turns", `turn = ${TURN_WAITING}`),
+    firstWaiting: seqs("eddy_turns", `turn = ${TURN_WAITING} AND seq > ?`),
     peekDue: select(LOOK, "eddy_delayed", "level = ? AND state = 'delayed' AND due_at <= ?", "due_at, seq"),
     peekDelayed: select(LOOK, "eddy_delayed", "state = 'delayed' AND due_at > ?", "due_at, seq"),
     peekUnpaced: select(LOOK, "eddy_delayed", UNPACED, "due_at, seq"),
     peekDead: select(LOOK, "eddy_dead", "state = 'dead'", "seq"),
+    lastReady: select("seq, id", "eddy_ready", "level = ? AND state = 'ready'", "seq DESC"),
+    pageReady: select(LOOK, "eddy_ready", "level = ? AND state = 'ready' AND seq > ?", "seq"),
+    pageDue: select(LOOK, "eddy_delayed", `level = ? AND due_at <= ? AND ${DELAYED_AFTER}`, "due_at, seq"),
+    pageDelayed: select(LOOK, "eddy_delayed", DELAYED_AFTER, "due_at, seq"),
+    pageDead: select(LOOK, "eddy_dead", "state = 'dead' AND seq > ?", "seq"),
+    pageDone: plain(
+      `SELECT ${LOOK_DONE}, place FROM eddy_done INDEXED BY eddy_done_places
+        WHERE queue = ? AND until > ? AND place < ? ORDER BY place DESC LIMIT ?`,
+    ),
     readyBorder: border("eddy_ready", "level = ? AND state = 'ready'", "seq"),
     searchReady: search("eddy_ready", "level = ? AND state = 'ready'", "seq", "seq"),
     delayedBorder: border("eddy_delayed", "state = 'delayed'", "due_at"),

@@ -25,12 +25,14 @@ const MAX_SORTED = 500;
  * Arguments: generation; state; limit; how many jobs to skip; the number of the dead letter to count them
  * from, or 0; the most bytes to read, roughly; the bytes to keep of each stored body, or -1 for all; `true`
  * for the newest dead letters first; the text to search for in lower case, as JSON; `true` if that is a key;
- * `true` to leave out paced jobs; `true` if the first job may exceed the reply; the most bytes of the reply.
+ * `true` to leave out paced jobs; `true` if the first job may exceed the reply; `true` for a list's first
+ * step; `true` for a page, whose order the next page must find again; the most bytes of the reply.
  *
  * Reply: `ok`, the jobs, how many jobs were seen, how many are left, and the bytes of the records. Then,
  * for the oldest dead letters first, the numbers of the last skipped one and the last seen one, or else 0. If
  * a step ends for its bytes, it reports only one job as left. Each job is its text and the `AT` of its ref
  * (see `format/refs.ts`). A dead or finished one begins with a line of its time and its error or result.
+ * For a page, each job's index and stamp follow last. See `admin/pages.ts`.
  *
  * Jobs appear in the order of the next claims: jobs that have come due follow the ready ones of their level,
  * and jobs that wait for their key come last. Bodies in the inbox and in the source are turned into jobs
@@ -46,10 +48,11 @@ local body_bytes, newest, wanted_json = tonumber(arg()), arg() == 'true', arg()
 local wanted = cjson.decode(wanted_json)
 local searches = wanted ~= ''
 local is_key, without_paced = arg() == 'true', arg() == 'true'
-local shows_one, reply_bytes = arg() == 'true', tonumber(arg())
+local shows_one, is_first = arg() == 'true', arg() == 'true'
+local is_page, reply_bytes = arg() == 'true', tonumber(arg())
 local most_seen = is_key and where ~= 'done' and ${MAX_SEEN.keys} or
   where == 'dead' and searches and ${MAX_SEEN.errors} or ${MAX_SEEN.others}
-local page = {found = {}, to_skip = skip, shown = 0, seen = 0, bytes = 0, sent = 0, left = 0}
+local page = {found = {}, to_skip = skip, shown = 0, seen = 0, bytes = 0, sent = 0, left = 0, spots = {}, stamp = ''}
 local last_skipped, last_seen = 0, 0
 -- The due times of records, and the fields of dead letters.
 local at_of = {}
@@ -98,6 +101,7 @@ local function show(record)
   page.sent = page.sent + #text
   page.shown = page.shown + 1
   add_pair(page.found, text, at_of[record] or '')
+  if is_page then add_pair(page.spots, skip + page.seen, page.stamp) end
   return true
 end
 
@@ -157,7 +161,7 @@ local function look_at_lease(id)
 end
 
 if where == 'ready' then
-  if skip == 0 then
+  if is_first then
     local most = math.min(limit, ${MAX_ARRIVALS.step})
     local before = limit > most and not is_key and call('LLEN', ready(1))
     optional(function()
@@ -166,23 +170,33 @@ if where == 'ready' then
     end)
     local after = before and call('LLEN', ready(1))
     -- The next step moves more.
-    if after and after >= before + most and after < math.min(limit, ${MAX_ARRIVALS.all}) then
+    if after and after >= before + most and after < skip + math.min(limit, ${MAX_ARRIVALS.all}) then
       return {'ok', {}, 0, 1, 0, 0, 0}
     end
   end
-  local sorted = math.min(skip + limit, ${MAX_SORTED}, fitting(math.huge))
+  local sorted = math.min(is_page and math.huge or skip + limit, ${MAX_SORTED}, fitting(math.huge))
   local due = searches and {} or read_scores(DELAYED, '-inf', whole(now()), 0, sorted)
+  local waiting, tails = state.keys and call('ZCARD', WAITING) or 0, ''
   for i, list in ipairs(by_level(due)) do
+    page.stamp = tails
     look_at_scores(RETURNED, scores_of(i - 1))
     look_at_list(ready(i - 1))
     look(#list, function(at) return {list[at + 1]} end)
+    if is_page and waiting + #due > 0 then
+      tails = tails .. (string.match(call('LINDEX', ready(i - 1), -1) or '', '^%d+|') or '')
+    end
   end
+  page.stamp = ''
   if searches or #due == sorted then look_at_scores(DELAYED, '-inf', whole(now()), #due) end
-  look(state.keys and call('ZCARD', WAITING) or 0, function(at, n) return in_line(state, at, at + n - 1) end)
+  page.stamp = tails .. 'waiting'
+  look(waiting, function(at, n) return in_line(state, at, at + n - 1) end)
 elseif where == 'delayed' then
   look_at_scores(DELAYED, '(' .. whole(now()), '+inf')
 elseif where == 'held' then
-  for _, id in ipairs(call('ZRANGE', LEASES, 0, -1)) do
+  local leases = call('ZRANGE', LEASES, 0, -1)
+  -- Each renewal changes their order.
+  if is_page then table.sort(leases) end
+  for _, id in ipairs(leases) do
     look_at_lease(id)
     if page.left > 0 then break end
   end
@@ -210,6 +224,6 @@ else
   end
 end
 local left = page.seen < most_seen and math.min(page.left, 1) or page.left
-return {'ok', page.found, page.seen, left, page.sent, last_skipped, last_seen}
+return {'ok', page.found, page.seen, left, page.sent, last_skipped, last_seen, page.spots}
 `,
 );
