@@ -66,7 +66,7 @@ export async function pageOfJobs(
   for (const [index, job] of all.entries())
     marks.push(hashOf(`${firstKey >= 0 && index >= firstKey ? marks.at(-1) : ""} ${identityOf(job)}`));
   const from = marks.indexOf(last as string) + 1;
-  const page = all.slice(from, from + query.limit).map(({ bookmark, ...job }) => job);
+  const page = all.slice(from, from + query.limit).map(({ bookmark: _, ...job }) => job);
   const end = from + page.length;
   const jobs = addsBodies ? await findListed(target.queue, page) : page;
   if (end === all.length && end < limit) return { jobs };
