@@ -142,7 +142,9 @@ async function lateMs(broker: () => Broker): Promise<number> {
     await stopping.promise;
     job.retry({ delay: RETRY_MS });
   });
-  const newApp = (): ReturnType<typeof createJobs> => createJobs({ broker, queues: [work], log: () => {} });
+  // With the same function as its broker, the next app would replace the old one, as after a hot reload.
+  const newApp = (): ReturnType<typeof createJobs> =>
+    createJobs({ broker: () => broker(), queues: [work], log: () => {} });
   const [old, next] = [newApp(), newApp()];
   await Promise.all([old.start(), old.enqueue(work, 0), held.promise]);
   await next.start();
