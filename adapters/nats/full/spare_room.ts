@@ -10,7 +10,7 @@
 import { batched } from "../connection/batched_requests.ts";
 import type { JetStreamApi } from "../connection/jetstream_api.ts";
 import type { StateStore } from "../state/store.ts";
-import { fullStorageOf } from "./refusal.ts";
+import { StreamFullError } from "./refusal.ts";
 
 /** The size of a refused verdict is unknown, so this many bytes count as room for it. */
 export const SPARE_BYTES = 16_384;
@@ -24,12 +24,13 @@ const probe = batched<StateStore, void>(async (api, _, [store]) => {
 /**
  * Stores a value and removes it, once for all the jobs of a claim.
  *
- * @throws {StreamFullError} if the account or the server is full. The job's own writes report other errors.
+ * @throws {StreamFullError} unless the limit is `max_bytes`, which workers raise. The job's own writes report
+ * other errors.
  */
 export async function checkSpareRoom(api: JetStreamApi, store: StateStore): Promise<void> {
   try {
     await probe(api, store.subjectOf(PROBE_KEY), store);
   } catch (error) {
-    if (fullStorageOf(error) !== undefined) throw error;
+    if (error instanceof StreamFullError && error.limit !== "max_bytes") throw error;
   }
 }
