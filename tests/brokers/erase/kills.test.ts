@@ -47,7 +47,8 @@ function dyingNats(host, nth: number, die: () => void) {
 
 test.each([
   ["SQLite", dyingBroker, sized(40, 1)],
-  ["NATS", dyingNats, sized(100, 1)],
+  // The other customer's schedule adds results for each repeat to read. A smaller stride never catches up.
+  ["NATS", dyingNats, sized(100, 11)],
   ...sized(
     [],
     [
