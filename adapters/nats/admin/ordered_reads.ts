@@ -100,6 +100,13 @@ export async function* newestFirst(
 ): AsyncGenerator<StoredMessage[]> {
   const next = (seq: number): Promise<StoredMessage | undefined> =>
     getMessage(api, stream, { seq, next_by_subj: filter });
+  /** Returns the sequence after the last message before `high`. There is one at `low`. */
+  async function endOfMessages(low: number, high: number): Promise<number> {
+    if (high - low <= 1) return high;
+    const middle = Math.floor((low + high) / 2);
+    const sequence = (await next(middle))?.sequence ?? high;
+    return sequence < high ? endOfMessages(sequence, high) : endOfMessages(low, middle);
+  }
   const [oldest, { state }] = await Promise.all([next(1), api.streamInfo(stream)]);
   if (oldest === undefined) return;
   for (let end = Math.min(before, state.last_seq + 1), span = wanted(); end > oldest.sequence;) {
@@ -122,7 +129,8 @@ export async function* newestFirst(
       continue;
     }
     yield page.sort((a, b) => b.sequence - a.sequence);
-    end = from;
-    span = Math.ceil(span * Math.min(4, wanted() / page.length));
+    // A span that grew over a gap would be far too long for the messages before it.
+    end = page.length > 0 ? from : await endOfMessages(oldest.sequence, from);
+    if (page.length > 0) span = Math.ceil(span * Math.min(2, wanted() / page.length));
   }
 }
