@@ -39,7 +39,13 @@ export async function serveHttp(address: Address, fetch: FetchHandler): Promise<
     return refuseMissingPackage("@hono/node-server", error, "node");
   }
   const inFlight = new InFlight();
-  server.on("request", (_, response) => inFlight.add(once(response, "close")));
+  server.on("request", (request, response) => {
+    inFlight.add(once(response, "close"));
+    response.once("finish", () => {
+      // A body that was read only in part stays paused. The connection's next request would then be reset.
+      if (response.statusCode === 413) request.removeAllListeners("data").resume();
+    });
+  });
   server.listen(address.port, address.host);
   try {
     await once(server, "listening");

@@ -58,8 +58,6 @@ test("a request ends at its limit on lines, also if they are blank, and the work
       method: "POST",
       headers: { authorization: `Bearer ${token}`, "content-type": "application/x-ndjson" },
       body,
-      // The server closes a connection whose request it has not read to its end.
-      keepalive: false,
     });
   const refused = await post("\n".repeat(1_000_000));
   expect(refused.status).toBe(413);
