@@ -85,6 +85,17 @@ export class QueueModel {
     this.#rules = new RulesModel(rules, this.jobs, fail);
   }
 
+  /** When the queue is idle without jobs. A killed worker's cancelled job keeps its turn until its lease ends. */
+  get idleFrom(): number {
+    const stopping = [...this.leases.values()].filter(
+      ({ over, slots }) => !over && slots.values().some(({ job }) => this.#rules.stopping.has(job)),
+    );
+    return Math.max(
+      this.pausedUntil,
+      ...(this.#rules.isEmpty ? [] : stopping).map(({ deadline }) => deadline),
+    );
+  }
+
   /** Calls back once after the next change. Returns a function that cancels this. */
   onceChanged(fn: () => void): () => void {
     this.#waiters.add(fn);

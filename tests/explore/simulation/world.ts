@@ -338,8 +338,8 @@ export class World implements HandlerWorld {
     if (this.plan.workers.length === 0) return;
     for (const [index, queue] of this.plan.queues.entries()) {
       await this.base.sleep(production.dice.pick([0, 1, 10, 100, MAX_IDLE_MS]));
-      const { pausedUntil } = this.models.get(queue.name) as QueueModel;
-      if (pausedUntil > this.base.now()) await this.base.sleep(pausedUntil - this.base.now());
+      const { idleFrom } = this.models.get(queue.name) as QueueModel;
+      if (idleFrom > this.base.now()) await this.base.sleep(idleFrom - this.base.now());
       const from = this.base.now();
       const eachMs = 4 * this.plan.latencyMs[1] + 20 + queue.settleWithinMs;
       const othersMs =
