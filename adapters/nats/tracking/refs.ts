@@ -89,7 +89,7 @@ export class NatsRefs {
     return changed;
   }
 
-  /** Returns the job's record. A job that an earlier release has stored may get it now. */
+  /** Returns the job's record. A job that is stored with an id, but without a record, may get it now. */
   async #entryOf(api: JetStreamApi, { stored, identity }: RefMessage): Promise<JobEntry | undefined> {
     const { store, adoption } = this.#deps.queue;
     const read = (): Promise<JobEntry | undefined> =>

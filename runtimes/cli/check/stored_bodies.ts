@@ -73,7 +73,7 @@ export function bodiesAtApi(name: string, call: CallApi): StoredBodies {
         const all = (await own.schedulesWithBodies()).filter(({ declared }) => !declared);
         return { read: all.map((one) => ({ id: one.name, body: shownBody(one) })), unread: 0 };
       } catch (error) {
-        // The deployed app may still run Eddy 0.11, which refuses the parameter `bodies`.
+        // A deployed app that does not know the parameter `bodies` refuses it.
         if ((error as ApiError).status !== 400) throw error;
         return { read: [], unread: (await own.schedules()).filter(({ declared }) => !declared).length };
       }

@@ -5,7 +5,7 @@
  * An entry is `PLACE|JSON`, with the follow-ups of one step. The field `outbox` names their queues.
  *
  * Each exchange adds the first entries to their queues, and the verdict's request has enough steps for all.
- * If its worker dies, the next claims add the rest, and take no job until then. Release 0.7 ignores the list.
+ * If its worker dies, the next claims add the rest, and take no job until then.
  *
  * @module
  */

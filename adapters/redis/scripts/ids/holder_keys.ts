@@ -2,8 +2,8 @@
  * The Lua code that remembers which job key holds an id. `ids.ts` has the counter `id:ID`.
  *
  * The string `holder:ID` has the keys of the jobs that hold the id, each behind a `|`. There are several only
- * after a redrive. Jobs without a key and releases up to 0.11 change the counter alone, so the string can be
- * out of date. It therefore counts only while the two expiries fit together:
+ * after a redrive. A job without a key changes the counter alone, and so does a script that knows no
+ * `holder:ID`. The string can then be out of date, so it counts only while the two expiries fit together:
  *
  * | the job    | `id:ID` expires in     | `holder:ID` expires |
  * | ---------- | ---------------------- | ------------------- |

@@ -137,7 +137,8 @@ local function free_id(record, is_dead)
   end)
 end
 
--- Frees an id that seems held, although a search has found no unfinished job. Releases up to 0.6 left such ids.
+-- Frees an id that seems held, although a search has found no unfinished job. A script that stopped halfway
+-- without an undo log could leave such an id.
 local function free_lost_id(id)
   local holders = (state.window or state.keys == '2') and try('GET', id_key(state, id))
   if holders and (tonumber(holders) or 1) > 0 then must({'UNLINK', id_key(state, id), holder_key(state, id)}) end
