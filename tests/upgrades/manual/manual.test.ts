@@ -24,7 +24,7 @@ const linesOf = (list: string) =>
 
 test("a sample is edited only together with an upgrade step", () => {
   expect(Bun.SHA256.hash(recorded, "hex"), "Add to EDITS, and leave samples.md as it is").toBe(CHECKSUM);
-  const [steps] = /^### Upgrading$.*?^##/ms.exec(
+  const [steps] = /^### Upgrading$.*?^###? /ms.exec(
     readFileSync(join(import.meta.dir, "../../../CHANGELOG.md"), "utf8"),
   );
   expect(EDITS.filter(({ step }) => !steps.includes(step))).toEqual([]);
