@@ -3,6 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 const ROOT = join(import.meta.dir, "../..");
+const ADAPTER_PAGE = "docs/contributing/write-an-adapter.md";
 
 export interface CodeBlock {
   readonly language: string;
@@ -30,8 +31,16 @@ export const pages: readonly Page[] = [
     .sort(),
 ].map((path) => {
   const text = readFileSync(join(ROOT, path), "utf8");
-  return { path, text, blocks: blocksOf(text) };
+  return { path, text, blocks: [...(path === ADAPTER_PAGE ? [copiedAdapter()] : []), ...blocksOf(text)] };
 });
+
+/** Returns the example that the page about adapters has its reader copy. The page's samples import it. */
+function copiedAdapter(): CodeBlock {
+  const file = "json_file_broker.ts";
+  const example = readFileSync(join(ROOT, "examples", file), "utf8");
+  const body = `// ${file}\n${example.replace('"../adapters/kit/mod.ts"', '"eddy/adapter-kit"')}`;
+  return { language: "ts", body, section: "", file };
+}
 
 export const FRAMEWORKS_PAGE = "docs/recipes/frameworks.md";
 /** The sections of that page whose frameworks only tests/package/bundlers/frameworks.test.ts installs. */
