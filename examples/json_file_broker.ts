@@ -1,5 +1,5 @@
 /**
- * A complete broker adapter that keeps queues in a JSON file. See `docs/contributing/write-an-adapter.md`.
+ * A complete broker adapter that keeps queues in a JSON file. See `docs/reference/write-an-adapter.md`.
  *
  * The file is rewritten with each call, and only one process may use it. That is enough for small tools.
  */

@@ -1,5 +1,5 @@
 /**
- * Building blocks for adapters. The page `docs/contributing/write-an-adapter.md` shows how to use them.
+ * Building blocks for adapters. The page `docs/reference/write-an-adapter.md` shows how to use them.
  *
  * The contract itself, {@linkcode Broker}, is in `src/broker.ts`.
  *

@@ -81,11 +81,11 @@ export default defineConfig({
     outline: "deep",
     search: {
       provider: "local",
-      // The manual comes before the API reference and the pages for contributors.
+      // The manual comes before the API reference.
       options: {
         miniSearch: {
           searchOptions: {
-            boostDocument: (page: string) => (/^\/(api|contributing)\//.test(page) ? 0.2 : 1),
+            boostDocument: (page: string) => (page.startsWith("/api/") ? 0.2 : 1),
             // Nearly every section has these words.
             boostTerm: (term: string) => (/^(jobs?|queues?|an?|the|to|of|on|in)$/.test(term) ? 0.2 : 1),
           },

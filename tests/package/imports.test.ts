@@ -126,7 +126,7 @@ describe("imports", () => {
       imports.set(own, [...new Set([...(imports.get(own) ?? []), ...folders.filter((one) => one !== own)])]);
     }
     expect(imports.get("src/worker")).toContain("src/job");
-    const page = readFileSync(join(ROOT, "docs/contributing/how-eddy-works.md"), "utf8");
+    const page = readFileSync(join(ROOT, "contributing/how-eddy-works.md"), "utf8");
     const [listing] = /^src\/.*?^adapters\//ms.exec(page);
     const order = ["src", "port", ...listing.match(/(?<=^ {2})\w+(?=\/)/gm)];
     const rankOf = (folder: string): number => order.indexOf(folder.replace("src/", ""));

@@ -11,6 +11,7 @@ const FROM_REGISTRY = [
 
 test.each([
   "*.{md,json,toml}",
+  "contributing/*.md",
   "docs/*.md",
   "docs/*/*.md",
   "docs/reference/*/*.md",

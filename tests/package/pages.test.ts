@@ -1,17 +1,16 @@
 /** Checks the documentation without running it: its links, settings and file names. */
 import { describe, expect, test } from "bun:test";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 import * as eddy from "../../src/mod.ts";
 import { type Page, pageAt, pages } from "../support/pages.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
-const OTHER_PAGES: readonly Page[] = ["CHANGELOG.md", "CONTRIBUTING.md"].map((path) => ({
-  path,
-  text: readFileSync(join(ROOT, path), "utf8"),
-  blocks: [],
-}));
+const read = (path: string): Page => ({ path, text: readFileSync(join(ROOT, path), "utf8"), blocks: [] });
+const CHANGELOG = read("CHANGELOG.md");
+/** These pages are not in the package. */
+const FOR_CONTRIBUTORS = ["CONTRIBUTING.md", ...globSync("contributing/*.md", { cwd: ROOT })].map(read);
 /** `console` is for commands that need an account or a server of the reader's. */
 const LANGUAGES = ["ts", "js", "sh", "json", "toml", "text", "console", "conf", "dockerfile", "redis", "sql"];
 
@@ -47,7 +46,7 @@ describe("links", () => {
 
   test("lead to files and headings that are there", async () => {
     const broken: string[] = [];
-    for (const page of [...pages, ...OTHER_PAGES]) {
+    for (const page of [...pages, CHANGELOG, ...FOR_CONTRIBUTORS]) {
       for (const link of linksOf(page)) {
         const [path = "", anchor] = link.split("#");
         const target = path === "" ? join(ROOT, page.path) : join(ROOT, dirname(page.path), path);
@@ -67,7 +66,7 @@ describe("links", () => {
     });
     const [{ files }] = (await new Response(pack.stdout).json()) as [{ files: { path: string }[] }];
     const packed = new Set(files.map(({ path }) => path));
-    const targets = [...pages, ...OTHER_PAGES].flatMap((page) => [
+    const targets = [...pages, CHANGELOG].flatMap((page) => [
       page.path,
       ...linksOf(page).map((link) =>
         join(dirname(page.path), link.replace(/#.*/, "") || basename(page.path)),
@@ -75,6 +74,7 @@ describe("links", () => {
     ]);
     expect([...new Set(targets)].filter((path) => !packed.has(path))).toEqual([]);
     expect([...packed].filter((path) => /^docs\/(api|node_modules|\.vitepress)\//.test(path))).toEqual([]);
+    expect(FOR_CONTRIBUTORS.filter(({ path }) => packed.has(path))).toEqual([]);
   }, 240_000);
 
   function anchorsOf(text: string): Set<string> {
@@ -106,7 +106,7 @@ test("the table of errors has each exported class", () => {
 });
 
 test("source files that are named exist", async () => {
-  const named = pages.flatMap(({ path, text }) =>
+  const named = [...pages, ...FOR_CONTRIBUTORS].flatMap(({ path, text }) =>
     [
       ...text.matchAll(
         /`((?:src|adapters|runtimes|examples|tests|worker|job|workflow|producer|doctor|define)\/[\w/.]+)`/g,

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 const ROOT = join(import.meta.dir, "../..");
-const ADAPTER_PAGE = "docs/contributing/write-an-adapter.md";
+const ADAPTER_PAGE = "docs/reference/write-an-adapter.md";
 
 export interface CodeBlock {
   readonly language: string;

@@ -67,7 +67,6 @@ test("git ignores secrets and wrangler's own files, and the package holds none",
     "docs",
     "CHANGELOG.md",
     // The README links to these.
-    "CONTRIBUTING.md",
     "src/loop/loop.ts",
     "src/loop/prefetch.ts",
     "src/loop/lease_times.ts",

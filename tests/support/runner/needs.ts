@@ -10,7 +10,7 @@ const PROGRAM_NEEDS: readonly string[] = [...new Set(Object.values(PACKAGES).map
 
 export const BROKERS: readonly string[] = ["postgres", "redis", "nats", "rabbitmq"];
 
-/** docs/contributing/testing.md explains those that are not programs. */
+/** contributing/testing.md explains those that are not programs. */
 export const NEEDS: readonly string[] = [
   ...PROGRAM_NEEDS,
   "history",

@@ -11,7 +11,7 @@ import { blocksOf, type Page, pages } from "../../support/pages.ts";
 import { offeredCommands } from "./commands.ts";
 import { errorsOf } from "./compile.ts";
 
-const manual = pages.filter(({ path }) => !/upgrading|contributing\/(?!write-an-adapter)/.test(path));
+const manual = pages.filter(({ path }) => !path.includes("upgrading"));
 const words = new Set(manual.flatMap(({ text }) => text.match(/(?:run |task |--)[\w:-]+/g) ?? []));
 const fenced = (language: string, body: string): string => `\`\`\`${language}\n${body}\`\`\`\n`;
 
