@@ -159,9 +159,7 @@ async function compare(
   for (const runtime of runtimes)
     for (const one of cases)
       await compareCase(context, one, one.rival === "bullmq" ? redis : postgres, runtime);
-  context.note(
-    "A ratio above 1 means that Eddy is faster, also for times. docs/reference/figures.md has the method.",
-  );
+  context.note("A ratio above 1 means that Eddy is faster, also for times. bench/README.md has the method.");
 }
 
 export const live: Bench = {

@@ -1,5 +1,5 @@
 /**
- * Measures jobs per second on Redis, SQLite and in memory, beside BullMQ and bunqueue. `docs/reference/figures.md`
+ * Measures jobs per second on Redis, SQLite and in memory, beside BullMQ and bunqueue. `bench/README.md`
  * explains the settings.
  *
  * @module
@@ -76,6 +76,6 @@ export const loopback: Bench = {
     context.note("equal: the same durability, both delete finished jobs, and Eddy does not prefetch.");
     context.note("prefetch: the same, with Eddy's default of up to 16 jobs per slot.");
     context.note("defaults: the others keep finished jobs, and Eddy has synchronous=full on SQLite.");
-    context.note("All queues run on Bun. docs/reference/figures.md has the method.");
+    context.note("All queues run on Bun. bench/README.md has the method.");
   },
 };

@@ -1,5 +1,5 @@
 /**
- * Measures jobs per second on Postgres, beside pg-boss and graphile-worker. `docs/reference/figures.md` explains the
+ * Measures jobs per second on Postgres, beside pg-boss and graphile-worker. `bench/README.md` explains the
  * settings.
  *
  * @module
@@ -70,6 +70,6 @@ export const postgres: Bench = {
     }
     context.note("equal: claims and acks have synchronous_commit=off, and take up to 16 jobs per slot.");
     context.note("defaults: the other queue waits for the disk at each claim and ack. Eddy does not.");
-    context.note("All queues run on Bun. docs/reference/figures.md has the method.");
+    context.note("All queues run on Bun. bench/README.md has the method.");
   },
 };
