@@ -21,7 +21,7 @@ const commands = shells
   .filter((body) => !isOwnProject(body))
   .flatMap((body) => body.replace(/ +#.*/g, "").split(/\n| && /));
 const ownProjects = shells.filter(isOwnProject);
-const workerFile = blocks[0]?.body ?? "";
+const workerFile = blocks.find(({ language }) => language === "ts")?.body ?? "";
 
 let scratch: string;
 
@@ -45,7 +45,7 @@ async function run(command: string[], cwd = ROOT): Promise<{ code: number; outpu
   return { code: await child.exited, output: out + err };
 }
 
-test("the first sample is the file that the commands run", () => {
+test("the first program is the file that the commands run", () => {
   expect(workerFile).toBe(readFileSync(join(ROOT, "examples/worker.ts"), "utf8"));
 });
 
