@@ -10,7 +10,11 @@ const ROOT = resolve(import.meta.dir, "../..");
 const read = (path: string): Page => ({ path, text: readFileSync(join(ROOT, path), "utf8"), blocks: [] });
 const CHANGELOG = read("CHANGELOG.md");
 /** These pages are not in the package. */
-const FOR_CONTRIBUTORS = ["CONTRIBUTING.md", ...globSync("contributing/*.md", { cwd: ROOT })].map(read);
+const FOR_CONTRIBUTORS = [
+  "CONTRIBUTING.md",
+  "bench/README.md",
+  ...globSync("contributing/*.md", { cwd: ROOT }),
+].map(read);
 /** `console` is for commands that need an account or a server of the reader's. */
 const LANGUAGES = ["ts", "js", "sh", "json", "toml", "text", "console", "conf", "dockerfile", "redis", "sql"];
 
