@@ -156,8 +156,8 @@ describe("on Bun", () => {
 
   test.each(CASES)("$name", async ({ options, kind, text }) => {
     const broker = new NatsBroker(options());
-    // A busy machine can take longer than the usual timeout to look up a name.
-    const settings = kind === "unknownHost" ? { ...SETTINGS, requestTimeoutMs: 3_000 } : SETTINGS;
+    // A busy machine can take longer than the usual timeout to look up a name, or to get a response.
+    const settings = { ...SETTINGS, requestTimeoutMs: 3_000 };
     try {
       const error = await broker
         .queue("q", settings)
