@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { referencePages } from "../../tools/reference.ts";
 
-test("the pages on commands and routes are up to date; `npm run reference` rewrites them", async () => {
+test("the page on commands is up to date; `npm run reference` rewrites it", async () => {
   for (const [file, text] of await referencePages()) expect(await Bun.file(file).text()).toBe(text);
 });

@@ -1,5 +1,5 @@
 /**
- * The errors of the HTTP API. `npm run reference` lists them in `docs/reference/http-api.md`.
+ * The errors of the HTTP API. The OpenAPI document lists them for each route.
  *
  * @module
  */
