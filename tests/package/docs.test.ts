@@ -123,13 +123,18 @@ describe("programs are well typed", () => {
     const config = {
       extends: join(ROOT, "tsconfig.json"),
       compilerOptions: { typeRoots: [join(ROOT, "node_modules/@types")] },
-      include: ["globals/*.ts", ...project.map((page) => `${basename(folderOf(page))}/*.ts`)],
+      include: [
+        "globals/*.ts",
+        ...project.flatMap((page) =>
+          ["*.ts", "supabase/**/*.ts"].map((files) => `${basename(folderOf(page))}/${files}`),
+        ),
+      ],
       exclude: [],
     };
     const file = join(scratch, `tsconfig.${name}.json`);
     await Bun.write(file, JSON.stringify(config));
     const deno =
-      "cron(name: string, at: string, run: () => Promise<void>): void; serve(f: (r: Request) => unknown): void";
+      "cron(name: string, at: string, run: () => Promise<void>): void; serve(f: (r: Request) => unknown): void; env: { get(name: string): string | undefined }";
     await Bun.write(join(scratch, "globals/deno.d.ts"), `declare const Deno: { ${deno} };`);
     const child = Bun.spawn([join(ROOT, "node_modules/.bin/tsc"), "-p", file, "--singleThreaded"], {
       env: { ...process.env, GOGC: "400" },
