@@ -106,7 +106,6 @@ test.each([
     `await send("POST", "/trials/ada@example.com/2030-01-12");
     await app.pass(Math.round(Date.parse("${at}") - app.now()));
     await send("POST", "/trials/ada@example.com/2030-01-20");
-    await send("DELETE", "/trials/ada@example.com/2030-01-12");
     await app.pass("7 days");
     const early = [...called];
     await app.pass("2 days");
@@ -114,6 +113,25 @@ test.each([
   );
   // A service would drop a mail whose idempotency key it has seen.
   expect(keys.map((list) => new Set(list).size)).toEqual([mails - 1, mails]);
+});
+
+test("a trial that is set again with the same date gets one mail", async () => {
+  const keys = await inTest(
+    filesAfter(pageAt("docs/guide/jobs.md")),
+    `for (const _ of [1, 2]) await send("POST", "/trials/ada@example.com/2030-01-12");
+    await app.pass("7 days");
+    console.log(JSON.stringify(called));`,
+  );
+  expect(keys).toHaveLength(1);
+});
+
+test("the scripts for an existing project are those of the templates", () => {
+  const { text, blocks } = pageAt("docs/guide/start.md");
+  const { body } = blocks.find(({ language }) => language === "json");
+  const [, onNode, onBun] = /On Node, write `(.+?)` in place of `(.+?)`/.exec(text);
+  const template = (name) => JSON.parse(readFileSync(`${ROOT}/templates/${name}/package.json`, "utf8"));
+  expect(template("bun")).toMatchObject(JSON.parse(body));
+  expect(template("node")).toMatchObject(JSON.parse(body.replaceAll(onBun, onNode)));
 });
 
 test("under wrangler, the cron continues a job that a reload has interrupted", async () => {

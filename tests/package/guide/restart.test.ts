@@ -24,8 +24,6 @@ function allFiles() {
   return {
     ...files,
     "package.json": '{ "type": "module" }',
-    // The alert's id holds the date, which must not change during a test.
-    "index.ts": files["index.ts"].replace("new Date().toISOString()", '"2030-01-01"'),
     "parcels.ts": parcels,
     "scans.ts": scans,
     "fraud.ts": sampleWith("function checkForFraud"),
@@ -53,18 +51,17 @@ const ADDED = { id: expect.any(String), duplicate: false };
 /** Each story checks its own results. They are then compared as a whole, with all calls of the services. */
 const STORIES = {
   async "jobs, customers and workflows"({ act, called }) {
-    const once = [curl("/trials"), curl("/orders/1001 -d"), curl("/sold-out")];
+    const once = [curl("/trials"), curl("/orders/1001 -d"), curl("/payments")];
+    // The trial's new mail replaces the waiting one.
+    const repeated = [ADDED, DUPLICATE, DUPLICATE];
     const status = (id) => curl("/status", "ID", id);
     const order = curl("DELETE localhost:8787/orders", "DELETE", "GET");
     const added = await act(...once, curl("8787/mails"), curl("/events"), curl("/summaries"));
     expect(added).toEqual(Array(6).fill(ADDED));
     const { id } = added.at(-1);
-    expect(await act(...once, status(id), DRAIN)).toEqual([
-      ...Array(3).fill(DUPLICATE),
-      { status: "waiting" },
-    ]);
+    expect(await act(...once, status(id), DRAIN)).toEqual([...repeated, { status: "waiting" }]);
     expect(await act(...once, status(id), order, curl("/delivered"))).toEqual([
-      ...Array(3).fill(DUPLICATE),
+      ...repeated,
       { status: "done", result: "ok" },
       { status: "waiting" },
       expect.anything(),
@@ -77,7 +74,7 @@ const STORIES = {
     ]);
     expect(await act(DRAIN, order, ...once)).toEqual([{ status: "cancelled" }, ADDED, DUPLICATE, DUPLICATE]);
     expect(called()).toEqual([
-      "/alert",
+      "/book",
       "/charge",
       "/mail",
       "/refund",

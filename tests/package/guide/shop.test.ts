@@ -45,11 +45,12 @@ describe.each(HOSTS)("%s", (host) => {
     await called("/mail");
     expect(mailAttempts).toBe(2);
 
-    for (const duplicate of [false, true]) expect(await curl("/sold-out")).toMatchObject({ duplicate });
-    await called("/alert");
+    for (const duplicate of [false, true]) expect(await curl("/payments")).toMatchObject({ duplicate });
+    await called("/book");
 
-    for (const duplicate of [false, true]) expect(await curl("/trials")).toMatchObject({ duplicate });
+    for (const _ of ["first", "moved"]) expect(await curl("/trials")).toMatchObject({ duplicate: false });
     expect(await curl("DELETE localhost:8787/trials")).toEqual({ was: "delayed" });
+    expect(await curl("DELETE localhost:8787/trials")).toEqual({});
     expect(await curl("/trials")).toMatchObject({ duplicate: false });
 
     const { id } = await curl("/summaries");
