@@ -13,8 +13,8 @@ import { filesAfter } from "./files.ts";
 
 setDefaultTimeout(600_000);
 
-const sampleWith = (words) =>
-  pageAt("docs/guide/customers.md").blocks.find(({ body }) => body.includes(words)).body;
+const PAGE = pageAt("docs/guide/customers.md");
+const [, SET_SCHEDULE] = /`(await jobs\.schedules\.set.+?)`/.exec(PAGE.text);
 
 const BROKERS = {
   SQLite: async () => "sqlite:jobs.sqlite",
@@ -25,9 +25,9 @@ const BROKERS = {
 };
 
 /** Two customers use the same numbers. Each request comes twice, and then one customer leaves. */
-const MAIN = `import { importFile, rows } from "./imports.ts";
+const MAIN = `import { cron } from "eddy/app";
+  import { importFile, rows } from "./imports.ts";
   import server from "./index.ts";
-  import { sendMonthly } from "./monthly.ts";
   import { statements } from "./statements.ts";
   import { jobs } from "./worker.ts";
   for (const _ of ["first", "repeat"]) {
@@ -35,7 +35,8 @@ const MAIN = `import { importFile, rows } from "./imports.ts";
       const body = JSON.stringify({ cents: number });
       await server.fetch(new Request("http://localhost/payments/" + key + "/7", { method: "POST", body }));
       await importFile(jobs, key, "upload-1", [key, "bad"]);
-      await sendMonthly(jobs, number, key, "Pacific/Auckland");
+      const [queue, timeZone] = [statements, "Pacific/Auckland"];
+      ${SET_SCHEDULE};
     }
     await jobs.drain({ budget: { maxTime: "2m" } });
   }
@@ -50,8 +51,7 @@ test.each(Object.entries(BROKERS))("on %s", async (_, startBroker) => {
   const files = filesAfter(pageAt("docs/guide/operate.md"));
   await using project = await scratch({
     ...files,
-    "imports.ts": sampleWith("function importFile"),
-    "monthly.ts": sampleWith("function sendMonthly"),
+    "imports.ts": PAGE.blocks.find(({ body }) => body.includes("function importFile")).body,
     // A refused row fails at once, and not after an hour.
     "service.ts": `import { PermanentError } from "eddy/app";
       ${files["service.ts"].replace("new Error", "new PermanentError")}`,
