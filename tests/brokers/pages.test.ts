@@ -145,6 +145,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
         if (index < 3) expect(await jobs.delete(work, page.at(-1).id)).toBe(true);
       });
       expect(ascending([...new Set(paged)])).toEqual(many(30, (n) => n));
+      if (["sqlite", "redis", "nats"].includes(name)) expect(paged).toHaveLength(30);
     },
   );
 
