@@ -4,7 +4,8 @@
  * A delayed job's mark is its due time and its place. These sort, so they still work when that job has left.
  *
  * A job that comes due or gets its key's turn joins the end of a ready list, and may pass the bookmark's job.
- * So the mark of any other job is a hash, and covers a stamp, which names the ends of the lists before that job.
+ * So the mark of any other job is a hash. It covers a stamp, which names the ends of the lists before
+ * that job.
  *
  * @module
  */
