@@ -8,6 +8,9 @@
  * A job that loses that race to another key's job is cancelled. Its record says why, so that a repeat of its
  * request gets the same answer. Until the race is decided, lookups do not see a job with a key.
  *
+ * A stored job can start before it is listed. So its message names the jobs that it replaces, and under strict
+ * order its worker cancels them too. Otherwise an older job could run last.
+ *
  * A note drops dead letters. A redrive lists its job again before the copy, and anyone may repeat both.
  *
  * @module
@@ -29,6 +32,8 @@ export const UNIQUE = "unique";
 
 /** A job that is still not listed after this many milliseconds has lost its producer, and will run. */
 const MAX_LISTING_MS = 60_000;
+/** A message names at most this many replaced jobs. Several wait only while enqueues overlap. */
+const MAX_REPLACED = 8;
 
 interface ListedJob extends Holder {
   readonly uid: string;
@@ -41,6 +46,8 @@ interface ListedJob extends Holder {
 interface NamedJob {
   readonly job: NewJob;
   readonly uid: string;
+  /** Is set by `sift`. */
+  replaces?: string;
 }
 
 /** A `first` job has no note yet, so its id may belong to a job without `unique`. */
@@ -85,6 +92,8 @@ export class UniqueIds {
         if (holder !== undefined) continue;
         if (chosen !== undefined) outlooks.set(chosen, "replaced");
         chosen = one;
+        const replaced = isRepeat || one.job.unique !== "latest" ? [] : waiting.slice(0, MAX_REPLACED);
+        one.replaces = replaced.map(({ uid }) => uid).join(" ");
       }
     });
     await allEnded(sifting);
@@ -111,6 +120,20 @@ export class UniqueIds {
     );
     const key = entry?.value.keptOutBy;
     return key === undefined ? undefined : { key };
+  }
+
+  /** Cancels the jobs that a starting job replaces. One that has begun keeps its key's turn, or was redriven. */
+  async cancelReplaced(api: JetStreamApi, id: string, replaces: string): Promise<void> {
+    const { store, name } = this.#queue;
+    const isReplaced = (record: JobRecord): boolean => isWaiting(record) && !record.holder;
+    const cancelling = replaces.split(" ").map(async (uid) => {
+      const entry = await store.read<JobRecord>(api, jobRecordKey({ id, uid }));
+      if (entry === undefined || !isReplaced(entry.value)) return;
+      await this.#records.change(api, entry, (record) =>
+        isReplaced(record) ? cancelled(record, name) : record,
+      );
+    });
+    await allEnded(cancelling);
   }
 
   /** Lists a job that has moved in, or a dead letter that returns. Any later job can replace it. */

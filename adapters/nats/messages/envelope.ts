@@ -25,6 +25,8 @@ export const HEADER = {
   turn: "Eddy-Turn",
   key: "Eddy-Key",
   unique: "Eddy-Unique",
+  /** The uids of the waiting jobs that this one replaces, separated by spaces. See `ids/unique_ids.ts`. */
+  replaces: "Eddy-Replaces",
   /** The failures of a job without a record, as base64. */
   saved: "Eddy-Saved",
   /** The position in an enqueue, which distinguishes a copy of the request from a second job with that id. */
@@ -55,6 +57,7 @@ export interface Envelope extends Pick<NewJob, "key" | "unique"> {
   readonly id: string | undefined;
   readonly hasGeneratedId: boolean;
   readonly uid: string | undefined;
+  readonly replaces: string | undefined;
   /** Set if the job is tracked: the turn of its record that this message belongs to. */
   readonly turn: number | undefined;
   readonly saved: string | undefined;
@@ -116,10 +119,14 @@ export function messageIdOfJob(id: string): string {
 }
 
 /** Returns a job's own headers and options as all of its messages have them. */
-export function ownHeaders({ headers, key, unique }: Pick<NewJob, "headers" | "key" | "unique">): HeaderList {
+export function ownHeaders(
+  job: Pick<NewJob, "headers" | "key" | "unique"> & Partial<Pick<Envelope, "replaces">>,
+): HeaderList {
+  const { headers, key, unique, replaces } = job;
   const list: [string, string][] = [];
   if (key !== undefined) list.push([HEADER.key, key]);
   if (unique !== undefined) list.push([HEADER.unique, unique]);
+  if (replaces) list.push([HEADER.replaces, replaces]);
   let exact: Record<string, string> | undefined;
   for (const [name, value] of Object.entries(headers)) {
     if (value === value.trim() && !/[^\t\x20-\x7e]/.test(value)) list.push([name, value]);
@@ -156,6 +163,9 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
     id,
     hasGeneratedId: own[HEADER.messageId]?.startsWith("req:") === true,
     uid: uid !== undefined && UID.test(uid) ? uid : undefined,
+    replaces: own[HEADER.replaces]?.split(" ").every((one) => UID.test(one))
+      ? own[HEADER.replaces]
+      : undefined,
     turn,
     key: turn !== undefined && key !== undefined && isJobId(key) ? key : undefined,
     unique: unique === "latest" || unique === "untilStarted" ? unique : undefined,
