@@ -145,7 +145,7 @@ export function decodeBody(codec: Codec, body: RawBody): unknown {
       try {
         return JSON.parse(text);
       } catch {
-        // The engine's message quotes the text around the fault.
+        // The error of `JSON.parse` is dropped, because its message quotes the body around the fault.
         const fix = jsonMistake(text) ?? "Enqueue JSON, or give the queue another codec";
         throw new TypeError(`The body is not valid JSON. ${fix}`);
       }
@@ -178,7 +178,9 @@ export interface SchemaIssue {
   readonly path?: ReadonlyArray<PropertyKey | { readonly key: PropertyKey }> | undefined;
 }
 
-/** Reason for a schema that throws or rejects. What it threw could quote the body. */
+/**
+ * Reason for a schema that throws or rejects. Its own error is left out, because that could quote the body.
+ */
 const SCHEMA_THREW = "The queue's schema threw an error instead of returning issues. Fix the schema";
 
 /**

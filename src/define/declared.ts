@@ -14,8 +14,8 @@ export const DEFAULT_DEDUPE_WINDOW_MS = 600_000;
 export type Declared = <Queue>(queue: Queue) => Queue;
 
 /**
- * A queue without options is the app's queue of that name. Any other without a handler keeps what it
- * states, and gets the app's `dedupeWindow` and its need for keys.
+ * Resolves a queue without options to the app's queue of that name. A queue with options but no handler keeps
+ * those options, and gets the app's need for keys and, unless it has its own, the app's `dedupeWindow`.
  *
  * @param find returns the app's definition of a name.
  */

@@ -21,7 +21,10 @@ export function boundedJson(value: unknown, rules: JsonRules): string | undefine
   return writeMeasured(value, rules);
 }
 
-/** Checks the text again: a measurement is a lower bound, and enters a shared part only at its first place. */
+/**
+ * Writes a value that was measured, and checks the text again. Otherwise a text that is too long or too deep
+ * could pass: a measurement is a lower bound, and enters a shared part only once.
+ */
 export function writeMeasured(value: unknown, rules: JsonRules): string | undefined {
   const { maxLength = MAX_BODY_LENGTH, mayBeDeep, replacer } = rules;
   const json: string | undefined = JSON.stringify(value, replacer);
@@ -44,7 +47,7 @@ export function tooDeep(what: string): TypeError {
 /** Returns why {@linkcode boundedJson} threw. Any message that is not Eddy's own can quote the value. */
 export function whyNotJson(error: unknown): string {
   if (isTooDeep(error)) return `it ${TOO_DEEP}`;
-  // A workflow's copy of an instance throws the second kind.
+  // A workflow's copy of an instance throws an `InvalidOptionError`, whose message is Eddy's own too.
   const isOwn = error instanceof NotJsonError || (error as Error | undefined)?.name === "InvalidOptionError";
   return isOwn ? (error as Error).message : "a getter or a toJSON method has thrown";
 }

@@ -45,7 +45,9 @@ export function lostResult(reason: string): string {
   return JSON.stringify({ [LOST]: reason });
 }
 
-/** Returns a value as JSON, or why JSON would lose it, or a `length` that it has at least and may not have. */
+/**
+ * Returns a value as JSON, or why JSON would lose it. For one that is too long, returns its least `length`.
+ */
 function keepableJson(
   value: unknown,
   maxLength: number,

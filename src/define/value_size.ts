@@ -27,7 +27,10 @@ export class ValueSize {
     if (Array.isArray(part) && part.length > LONG_LIST) this.#assertRowsFit(part);
   }
 
-  /** Looks ahead, because listing the keys of a long list takes seconds. Its rows are added later. */
+  /**
+   * Throws early for a list whose rows are too large, because listing the keys of a long list takes seconds.
+   * It adds nothing to the size.
+   */
   #assertRowsFit(list: readonly unknown[]): void {
     const seen = new Set<unknown>();
     let size = 0;
@@ -60,8 +63,8 @@ export class ValueSize {
 }
 
 /**
- * An instance takes three or four entries inside each other. With these left out, it counts as two levels. As
- * one, 1,000 nested instances would be allowed, which Node cannot read.
+ * The levels not to count, so that an instance counts as two although it nests three or four entries.
+ * If it counted as one, 1,000 nested instances would be allowed, which Node cannot read.
  */
 const WRAPPING_LEVELS: Readonly<Record<string, number>> = { Copy: 2, Instance: 1 };
 

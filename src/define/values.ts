@@ -120,7 +120,7 @@ export function decodeValue(json: string, use: ValueUse = "used"): unknown {
   try {
     if (json.startsWith(`{"${TAG}":`)) value = unflatten(value[TAG], revivers(use === "shown"));
   } catch (error) {
-    // After any other error, it is a plain job's result or a signal that has a field of that name.
+    // Other errors are ignored: a plain job's result or a signal may just have a field named like the tag.
     if (isStackOverflow(error) && use === "shown") return NESTED_TOO_DEEPLY;
     if (isStackOverflow(error))
       throw new InvalidOptionError("A stored value cannot be read: it is nested too deeply for this runtime");
@@ -194,6 +194,6 @@ function viewInfo(view: Uint8Array): ReturnType<StringifyOperations["viewInfo"]>
 
 function whyRefused({ value, path }: DevalueError): string {
   const what = typeof value === "object" ? `an instance of ${value?.constructor?.name}` : `a ${typeof value}`;
-  // A key of the path may be a user's data.
+  // An unusual path is left out, because its keys may be a user's data.
   return `it has ${what}${/^[\w.[\]]{1,80}$/.test(path) ? ` at ${path}` : ""}`;
 }

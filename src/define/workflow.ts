@@ -98,7 +98,7 @@ export function resolveWorkflow(
   const kept = isRecord(keepDone)
     ? { most: 100_000, ...keepDone, ...(keepDone.for === undefined && { for: WEEK_MS }) }
     : keepDone;
-  // One more delivery lets the engine name the work that such a run leaves.
+  // One more delivery lets a run that keeps crashing name the work that it leaves behind.
   return { workflow, options: { ...rest, concurrency, maxAttempts: MAX_CRASHES + 1, keepDone: kept } };
 }
 
