@@ -70,7 +70,8 @@ export async function checkBacklogs(
   const queues = [...backlogs]
     .filter(([name]) => name !== reported)
     .map(([name, backlog]) => ({ name, ...backlog, ...conditions.get(name) }));
-  // The drains of another app name none of this app's queues. Its rare cron must not fail `--strict` here.
+  // Notes that name none of this app's queues are another app's.
+  // If that app's cron is rare, its backlog must not fail `--strict` here.
   const ofOtherApps = [...readings.values()].flatMap(({ drainNote }) => {
     const names = fromNote(drainNote)?.queues ?? [];
     return names.some((name) => isOwn(app, name)) ? [] : names;
@@ -113,7 +114,7 @@ export function checkWorkerAlone(app: DiagnosedApp): Finding[] {
 
 function checkLastDrain(queues: readonly (Backlog & QueueCondition)[], now: number): Finding[] {
   if (queues.some(({ awaitsCron }) => awaitsCron)) return [skipped("drains", NO_DRAIN_YET, ADD_CRON)];
-  // Beside a backlog, a drain that found no job is an earlier one, or that of another object.
+  // Beside a backlog, an `empty` report would mislead. It is an earlier drain's, or another object's.
   const hasBacklog = queues.some(({ reading }) => reading.sizes?.ready);
   const drains = queues.flatMap(({ lastDrain }) => lastDrain ?? []);
   const [last] = drains.sort((a, b) => b.at - a.at);
