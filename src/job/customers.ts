@@ -40,7 +40,7 @@ export function customerMark(queue: object, key: string | undefined, creator?: C
   }
   const mark = creator?.headers[CUSTOMER_HEADER];
   if (mark === undefined) return {};
-  // With a key of its own, the job may be meant for another customer, who must still find it.
+  // A job with another key gets no mark. It may be meant for another customer, who could not find it then.
   const isForSame = key === undefined || [mark, creator?.key].includes(storedId(key));
   return isForSame ? { [CUSTOMER_HEADER]: mark } : {};
 }

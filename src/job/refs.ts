@@ -40,7 +40,10 @@ export async function changeFound(queue: FullQueue, action: RefAction, job: Peek
   return (await (action === "run" ? queue.runNow(job.id) : queue.cancel(job.id))) === job.state;
 }
 
-/** False for a job that waits for its group, or that the broker has no record of. Neither shares its id. */
+/**
+ * False for a job that waits for its group, or that the broker has no record of.
+ * Such a job can be changed by its id, because no other job shares that.
+ */
 export function takesRef({ ref, cannotCancel }: PeekedJob): boolean {
   return ref !== undefined && !cannotCancel;
 }

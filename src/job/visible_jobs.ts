@@ -54,7 +54,8 @@ export function withVisibleJobs(broker: Broker, queue: BrokerQueue, isVisible: I
     async signal(id, name, value, ...rest) {
       const job = await queue.find(id);
       if (job === undefined) {
-        // The broker may know that the job has ended. A job that has come meanwhile has no room for this.
+        // Only asks whether the job has ended. Reserving all room keeps the signal from a job that was
+        // enqueued since the lookup, and may be hidden.
         return (await queue.signal(id, name, value, MOST_SIGNALS_LENGTH)) === "ended" ? "ended" : "unknown";
       }
       if (!isVisible(job)) return "unknown";
@@ -73,7 +74,8 @@ export function withVisibleJobs(broker: Broker, queue: BrokerQueue, isVisible: I
 }
 
 /**
- * Like `find`, but passes over the jobs that are not wanted. A broker shows the oldest and newest of a state.
+ * Like `find`, but skips the jobs that are not wanted.
+ * It sees only the oldest and the newest job of each state, because a broker shows no others.
  */
 async function findWhere(
   queue: FullQueue,
@@ -99,7 +101,7 @@ async function cancelPending(
   id: string,
   isVisible: IsVisible,
 ): Promise<boolean> {
-  // A Durable Object shows the job until it has heard of the cancel from the group's queue.
+  // Otherwise this would spin: a Durable Object shows the job until the group's queue reports the cancel.
   const tried = new Set<string>();
   for (let isCancelled = false; ;) {
     const job = await queue.find(id, ["delayed"]);
@@ -127,13 +129,14 @@ async function cancelWhere(
     const listed = await unfinishedBeside(queue, first, isVisible);
     const taken = await changeListed(queue, "delete", listed);
     if (taken.length === 0) continue;
-    // The id is free now, and its next job can get the same time as a lone one. Others are older than that.
+    // The id is free now, and a new job can get the same time as the newest listed one.
+    // If only one was listed, the cancel therefore spares the jobs of that time.
     const newest = Math.max(...listed.map(({ enqueuedAt }) => enqueuedAt));
     const isOld = ({ enqueuedAt }: PeekedJob): boolean =>
       enqueuedAt < newest || (enqueuedAt === newest && listed.length > 1);
     const next = (): Promise<PeekedJob | undefined> =>
       findWhere(queue, id, (job) => isVisible(job) && takesRef(job) && isOld(job), UNFINISHED);
-    // These have moved since they were listed, or lay between the listed ones.
+    // Also takes the jobs that have changed their state since the listing, or that it has passed over.
     for (let job = await next(); job !== undefined; job = await next())
       if (await changeFound(queue, "delete", job)) taken.push(job);
     return UNFINISHED.find((state) => taken.some((job) => job.state === state));

@@ -22,7 +22,10 @@ import {
   readEnd,
 } from "./records.ts";
 
-/** The pauses of a caller who waits for a record, in milliseconds. A cancel deletes its job first. */
+/**
+ * The pauses of a caller who waits for a record, in milliseconds.
+ * A cancel deletes its job before it writes the record, so a lookup in between finds neither.
+ */
 const PAUSES_MS = [50, 250, 1_000];
 /** A write is tried this often while others change the same ids. */
 const MAX_WRITES = 3;
@@ -30,7 +33,7 @@ const MAX_WRITES = 3;
 interface JobEndsOptions {
   readonly queue: BrokerQueue;
   readonly platform: Pick<Platform, "randomId" | "wallNow" | "setTimer">;
-  /** False if the queue has a workflow, or a handler without it. Undefined if the handler is unknown. */
+  /** False for a workflow, and for a handler without `keepDone`. Undefined if the handler is unknown. */
   readonly keepDone: ResolvedKeepDone | false | undefined;
   /** The caller sees no end of another customer's job. */
   readonly customer?: string | undefined;
@@ -67,7 +70,9 @@ export class JobEnds {
     return this.#keepDone ?? false;
   }
 
-  /** Call after up to 200 jobs were cancelled. If the broker fails now, the cancel still gets its answer. */
+  /**
+   * Call after up to 200 jobs were cancelled. Ignores a broker's error, because the jobs are already gone.
+   */
   async recordCancelled(jobs: readonly EndedJob[]): Promise<void> {
     try {
       const keepDone = jobs.length > 0 && (await this.keepDone());
@@ -113,7 +118,9 @@ export class JobEnds {
     }
   }
 
-  /** Call when a job is deleted without a record. The end of an earlier job would be taken for its end. */
+  /**
+   * Call when a job is deleted without a record. Otherwise `find` shows the end of an earlier job instead.
+   */
   async forget(id: string): Promise<void> {
     const record = await this.#recordOf(id);
     if (record !== undefined) await this.#queue.writeRecords([deletionOf(record)], []);

@@ -26,7 +26,7 @@ export const END_DUE_PREFIX = "end:due:";
 export const KEEP_RECORD = `${END_DUE_PREFIX}keep`;
 
 export const MINUTE_MS = 60_000;
-/** A write has arrived this long after its stamp, in milliseconds. */
+/** A write is assumed to arrive within this many milliseconds of its stamp. Sweeps count only older logs. */
 export const ARRIVED_MS = 5_000;
 
 /** Its id, key and customer are in their stored form. */
@@ -55,7 +55,10 @@ export function timeOfStamp(stamp: string): number {
   return Number.parseInt(stamp.slice(0, 9), 36);
 }
 
-/** Returns the writes for these jobs. The first asks for a sweep, and must not be stored after the others. */
+/**
+ * Returns the writes for these jobs. The first asks for a sweep.
+ * It must not be stored after the others, or a crash in between would leave ends for which no sweep is due.
+ */
 export function endWrites(
   platform: Pick<Platform, "wallNow" | "randomId">,
   { forMs, most }: ResolvedKeepDone,

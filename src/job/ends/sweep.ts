@@ -21,7 +21,7 @@ import {
 
 /** While a queue has ends, one of its records is due within this time, in milliseconds. */
 export const MAX_END_GAP_MS = 86_400_000;
-/** Otherwise it is this time. A due time shows a drain that the queue is set up. */
+/** The same for a queue without ends. The record keeps a due time, which shows a drain that it exists. */
 const IDLE_GAP_MS = 365 * MAX_END_GAP_MS;
 /** A sweep takes no further log once it has this many ends. With the last log, all fits into one write. */
 const ENDS_PER_SWEEP = 300;
@@ -96,7 +96,7 @@ async function findOld(
   }
   const stamps = new Set(logs.map(({ version }) => version));
   const named = names.length > 0 ? (await read({ kind: "named", names: [...new Set(names)] })).records : [];
-  // An id may have a later end by now.
+  // An end with another stamp stays, because it belongs to a later job with that id.
   const gone = [...named.filter(({ version }) => stamps.has(version)), ...logs];
 
   const hasMore = added.hasMore || (!next && (oldest.hasMore || logs.length < oldest.records.length));

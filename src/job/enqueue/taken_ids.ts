@@ -27,7 +27,7 @@ export function withoutTakenId(job: NewJob): NewJob {
     id: `taken-${hashOf(`${id}|${key}`, bytes)}`,
     headers: { ...headers, [TAKEN_HEADER]: id },
     delayMs: 0,
-    // They would list it under the holder's id.
+    // Its records would put it into the list of runs under the holder's id.
     ...(job.records && { records: [] }),
   };
 }

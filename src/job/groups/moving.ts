@@ -84,7 +84,7 @@ export class GroupMove {
   /** Hands the groups over, if the old queues are empty. Returns how many have to wait for another run. */
   async finish(): Promise<number> {
     let isEmpty = true;
-    // A job may end meanwhile, and add others to a queue that was counted already.
+    // Counts twice, because a job may end meanwhile and add others to a queue that was counted already.
     for (const { source } of this.#known.size > 0 ? [...this.#queues, ...this.#queues] : []) {
       const { ready, delayed, held, dead } = await source.sizes();
       isEmpty &&= ready + delayed + held + dead === 0;
@@ -104,7 +104,8 @@ async function handOver({ source, target }: MovingQueue, known: ReadonlySet<stri
     await target.changeGroup({ kind: "arrive", id, counts });
     await source.changeGroup({ kind: "forget", id });
   }
-  // These ended at the old broker during this run. Others may belong to a move from a third broker.
+  // Forgets the copies of groups that ended at the old broker during this move.
+  // An unknown group stays, because it may be arriving from a third broker.
   for (const { id, moving } of await allGroups(target))
     if (moving === "in" && known.has(id)) await target.changeGroup({ kind: "forget", id });
 }

@@ -9,7 +9,7 @@
 import type { MovedJob, QueueRecord } from "../../broker.ts";
 import { type Blocker, PAUSES, type PauseStore, readPauses, stampOf, wakeAt, writePauses } from "./store.ts";
 
-/** One call handles this many, so that a short drain gets to write. */
+/** The most wakes of one call. With more, a short drain could end before it has written its progress. */
 const MAX_WAKES = 4;
 const MAX_REPORTS = 500;
 /** How far from the end of its pause a blocker can be due, in milliseconds. */
@@ -49,13 +49,13 @@ export async function wake(
   }
 }
 
-/** Several jobs can have a blocker's id. The right one is due at about the end of the pause. */
+/** True if the job is this blocker. Other jobs may have its id, so the due time has to fit the pause too. */
 export function isBlocker(
   job: Pick<MovedJob, "id" | "key" | "dueAt" | "enqueuedAt" | "attempts" | "saved">,
   { id, key, until, stamp }: Blocker,
   now: number,
 ): boolean {
-  // The delay began when the verdict arrived, and on the broker's clock.
+  // The due time is never exact: the delay began when the verdict arrived, and on the broker's clock.
   const slackMs =
     SLACK_MS[stampOf(job, job.attempts) === stamp ? "sameStamp" : "otherStamp"] + (until - now) / 100;
   return job.id === id && job.key === key && Math.abs((job.dueAt ?? 0) - until) <= slackMs;
@@ -63,7 +63,8 @@ export function isBlocker(
 
 /** Returns the blockers, also those that are only reported so far. Some may be gone. */
 export async function blockersOf(store: PauseStore): Promise<Blocker[]> {
-  // A blocker goes from its report into the record of the pauses, so the reports are read first.
+  // Reads the reports first.
+  // Otherwise it misses a blocker that moves into the record of the pauses meanwhile.
   const reported: Blocker[] = [];
   for (let after: string | undefined = PAUSES; after !== undefined;) {
     const page = await store.queue.readRecords({ kind: "range", after, before: `${PAUSES}~` });

@@ -10,7 +10,10 @@ import { shownId } from "../../names.ts";
 import { withoutMarks } from "../key_marks.ts";
 import type { JobContext } from "./job_context.ts";
 
-/** A generated id makes no duplicates. Only its form shows that, because a delivery does not say. */
+/**
+ * Matches the ids that Eddy may have generated, which keep out no other job.
+ * A delivery does not say who chose its id.
+ */
 const MAY_BE_GENERATED = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}(\.\w+)*$/;
 
 /** Throws if the broker would certainly drop the follow-up as a duplicate of the delivered job. */
@@ -21,7 +24,7 @@ export function assertNotOwnId(
 ): void {
   if (queue !== own.name || job.id !== id || job.unique !== undefined || UNIQUE_HEADER in headers) return;
   if (MAY_BE_GENERATED.test(id) || headers[SEED_HEADER] === withoutMarks(id)) return;
-  // A run keeps its id for as long as its record is kept.
+  // Without a window, a plain job's id is free at its ack. A run keeps its id as long as its record.
   if (!isWorkflow && options.settings.dedupeWindowMs === 0) return;
   const other = isWorkflow ? "call run.continue" : "set the queue's dedupeWindow to 0";
   throw new InvalidOptionError(
