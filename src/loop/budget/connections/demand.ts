@@ -16,7 +16,8 @@ const STARTS_PER_LATE_CALL = 8;
 export function callsThatFit(use: ConnectionUse, connections: number, now: number): number {
   const served = Math.floor(connections * handlersPerConnection(use));
   const coming = handlersAboutToFetch(use, keepConnectionMs(use), now);
-  // Late calls suggest that jobs spend their time elsewhere. Requests in line disprove that.
+  // Calls that are late with their request probably do other work, so more may start.
+  // That does not hold while requests wait for a connection.
   const forLate = use.queuedRequests > 0 ? 0 : (use.aboutToFetch.size - coming) * STARTS_PER_LATE_CALL;
   return Math.max(0, served + forLate - use.openRequests - use.queuedRequests - coming);
 }
@@ -28,7 +29,8 @@ export function callsThatFit(use: ConnectionUse, connections: number, now: numbe
 export function maxCallsAtOnce({ queue, learned, isMeasured, activeAt }: ConnectionUse, now: number): number {
   if (learned.callsAlone > 0) return 1;
   if (learned.earlier !== undefined || isMeasured) return Infinity;
-  // A new queue's first call shows whether they fan out. Nobody waits for a slow request or a long pause.
+  // A new queue's first call runs alone, to show whether its calls fan out.
+  // After 250 ms without a response, the others start anyway.
   const { size } = queue.calls;
   return size === 0 || (size === 1 && now < activeAt + TARGET_BATCH_MS) ? 1 : Infinity;
 }
@@ -57,14 +59,14 @@ export function wantsConnection(use: ConnectionUse, now: number): boolean {
 
 /** Returns how many calls keep one connection busy, while none waits much longer than 250 ms. */
 function handlersPerConnection({ isMeasured, requestMs, msBeforeFetch = 0 }: ConnectionUse): number {
-  // A quick first request says nothing of a job's later ones.
+  // Plans one call per connection until it is measured: a quick first request may be followed by slow ones.
   if (!isMeasured || requestMs === undefined) return 1;
   return 1 + (LEAD_TIME_FACTOR * msBeforeFetch + TARGET_BATCH_MS) / Math.max(1, requestMs);
 }
 
 /** Returns how long a connection is kept for a call's next request. After that, the call is late. */
 function keepConnectionMs({ requestsPerCall = 1, slowestMs = 0 }: ConnectionUse): number {
-  // The usual job makes no request, so it would keep the connection in vain.
+  // Most of these jobs make no request, so a connection that was kept longer would sit idle.
   if (Math.round(requestsPerCall) === 0) return TARGET_BATCH_MS;
   // A pause that is shorter than a request leaves no time for another job.
   return Math.max(TARGET_BATCH_MS, slowestMs);

@@ -69,7 +69,7 @@ export class ConnectionUse {
     this.#requests.set(call, { made: made + 1, inFlight: inFlight + 1 });
     this.isMeasured ||= made - inFlight >= RESPONSES_TO_MEASURE;
     this.maxParallel = Math.max(this.maxParallel, inFlight + 1);
-    // The end of this call counts too.
+    // One more, because the end of this call subtracts one too.
     if (inFlight >= this.#limit) this.learned.callsAlone = CALLS_TO_FORGET_FAN_OUT + 1;
     this.#stopExpecting(call, now);
   }
