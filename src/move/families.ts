@@ -34,7 +34,7 @@ const CONCURRENCY = 16;
 type Side = ReadonlyMap<string, MovableQueue>;
 
 export class FamilyMove {
-  /** How many batches with members have moved in this run. */
+  /** How many batches with members have moved in this call of the command. */
   batches = 0;
   readonly #platform: Platform;
   /** The queues by name. */
@@ -86,7 +86,8 @@ export class FamilyMove {
   async keepPaused(): Promise<void> {
     if (this.#platform.now() < this.#renewAt) return;
     this.#renewAt = this.#platform.now() + PAUSE_MS / 3;
-    // Such a broker's workers have to be stopped anyway, and its plain queues may be unable to store a pause.
+    // A broker without an index gets no such pause, because its plain queues may be unable to store one.
+    // Its workers have to be stopped anyway.
     for (const source of this.#sources.values())
       if (!source.lacksJobIndex) await beginPause(source, this.#platform, PAUSE_MS);
   }
@@ -103,7 +104,8 @@ export class FamilyMove {
     const links = await linksOf(source, jobs);
     if (target === undefined || links.length === 0) return;
     this.batches += 1;
-    // A child may outlive its parent, and must not be cancelled for that. A moved parent has its own links.
+    // A child whose parent has ended gets no link, or `#reunite` would cancel it.
+    // A parent that has moved already has stored its own links.
     const up = jobs.flatMap((job) => (job.diedAt === undefined ? linksUp(queue, job) : []));
     const isAlive = await lookUp(
       this.#sources,
@@ -129,7 +131,7 @@ export class FamilyMove {
     return true;
   }
 
-  /** The names of the queues that only another run resumes. */
+  /** The names of the queues that stay paused until the move is repeated. */
   get paused(): string[] {
     return [...new Set([...this.#stopped].map(({ name }) => name))].sort();
   }

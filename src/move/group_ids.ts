@@ -18,7 +18,8 @@ export async function copyGroupIds({ source, target }: MovingQueue, platform: Pl
       const [record, copy] = [readGroupId(one), copies.get(one.name)];
       const other = copy && readGroupId(copy);
       if (other !== undefined && (other.seed !== record.seed || other.stored >= record.stored)) return [];
-      // The ids that keep out the copies of uncounted members do not move.
+      // The taken ids that keep out copies of uncounted members do not move.
+      // With 0, a repeat at the new broker is refused instead of adding such a member twice.
       const repeatUntil = record.repeatUntil && 0;
       return groupIdWrite({ ...record, repeatUntil }, copy?.version, platform.randomId());
     });

@@ -20,7 +20,10 @@ export async function copyPauses({ source, target }: MovingQueue, platform: Plat
   return ends;
 }
 
-/** Call once the queue is paused. Delayed jobs move last, so the others of their keys would overtake them. */
+/**
+ * Call once the queue is paused.
+ * Otherwise the blockers move last, as delayed jobs, and the other jobs of their keys overtake them.
+ */
 export async function wakeBlockers(source: FullQueue, platform: Platform): Promise<void> {
   for (const blocker of await blockersOf(storeOf(source, platform)))
     await wake(storeOf(source, platform), blocker, platform.wallNow());

@@ -82,7 +82,7 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
   ) {
     const jobs = batch.jobs.filter((job) => !isSchedule(job));
     if (jobs.length < batch.jobs.length) {
-      // A search does not find the schedules that are jobs of a batch in flight.
+      // Adopts these schedules here, because no search finds a job that is in a batch.
       await adopt(new ScheduleStore(source, platform), batch.jobs, true);
       schedules += await moveOwnSchedules(host, move);
     }
@@ -166,7 +166,7 @@ async function faultOf(
   { id, jobs }: MovedBatch,
   { to, source, target, families }: Move,
 ): Promise<Error | undefined> {
-  // A broker can have several addresses.
+  // A broker can have several addresses. If the target knows this batch, both sides are the same broker.
   if ((await target.moveOut(0))?.id === id) return new SameBrokerError();
   try {
     for (const job of jobs.map(withJoinedSave))
