@@ -1,5 +1,5 @@
 /**
- * Refuses a process that would look for a key's jobs in the wrong store. Each store keeps a record of its
+ * Refuses a process that would look for a key's jobs in the wrong broker. Each broker keeps a record of its
  * name and of the hashed partitions. The records are written at the first use of a list.
  *
  * @module
@@ -13,13 +13,13 @@ import type { PartitionList } from "./list.ts";
 /** Calls `work` with the broker of a partition. */
 export type WithBroker = <T>(name: string, work: (broker: Broker) => Promise<T>) => Promise<T>;
 
-/** The stores do not fit the list of this process. Trying again does not help. */
+/** The brokers do not fit the list of this process. Trying again does not help. */
 export class WrongListError extends InvalidOptionError {}
 
 export interface Membership {
   readonly name: string;
   readonly hashed: readonly string[];
-  /** True if the partition has left this store for another. */
+  /** True if the partition has left this broker for another. */
   readonly hasMoved?: boolean;
 }
 
@@ -28,10 +28,10 @@ const DELETION = { name: RECORD, ifVersion: "1", version: "1", value: undefined 
 const SETTINGS = defaultSettings(defineQueue(PARTITION_QUEUE));
 
 /**
- * Checks that a partition's store belongs to this list. The first use of a list needs all stores to be up,
- * and a store that joins later needs one other. Returns true if the store has just joined.
+ * Checks that a partition's broker belongs to this list. The first use of a list needs all brokers to be up,
+ * and a broker that joins later needs one other. Returns true if the broker has just joined.
  *
- * @throws {WrongListError} if it does not.
+ * @throws {WrongListError} if it does not belong.
  */
 export async function checkMembership(
   list: PartitionList,
@@ -44,7 +44,7 @@ export async function checkMembership(
   const others = list.names.filter((other) => other !== name);
   if (await anyOf(others, isMember)) return await withBroker(name, (broker) => addRecord(list, name, broker));
   const used = await firstUsed(list, withBroker);
-  // Another process may have begun to use the store since its record was read.
+  // Reads the record again, because these jobs may come from a process that has just set up the partitions.
   if (used !== undefined && !(await isMember(used))) {
     throw new WrongListError(
       `Partition ${used} has jobs from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${used}"], or hash over empty brokers only`,
@@ -55,7 +55,7 @@ export async function checkMembership(
     for (const one of [name, ...others])
       if (await withBroker(one, (broker) => addRecord(list, one, broker))) added.push(one);
   } catch (error) {
-    // The records of a list that was refused would keep out the corrected one.
+    // Deletes the records of a refused list. Otherwise they would keep out the corrected one.
     for (const one of error instanceof WrongListError ? added : [])
       await withBroker(one, async (broker) => (await open(one, broker)).writeRecords([DELETION], []));
     throw error;
@@ -63,7 +63,7 @@ export async function checkMembership(
   return false;
 }
 
-/** Returns the record of a store, if it has one. Creates nothing. */
+/** Returns the record of a broker, if it has one. Creates nothing. */
 export async function membershipOf(broker: Broker): Promise<Membership | undefined> {
   const queue = broker.queue(PARTITION_QUEUE, { ...SETTINGS, create: false });
   if (!isFullQueue(queue)) return undefined;
@@ -77,7 +77,7 @@ export async function membershipOf(broker: Broker): Promise<Membership | undefin
   return await read(queue);
 }
 
-/** Replaces the record of a store that has one. */
+/** Replaces the record of a broker that has one. */
 export async function replaceMembership(broker: Broker, membership: Membership): Promise<void> {
   const write = { name: RECORD, ifVersion: "1", version: "1", value: JSON.stringify(membership) };
   await (await open(membership.name, broker)).writeRecords([write], []);
@@ -125,7 +125,7 @@ async function hasJobs(broker: Broker): Promise<boolean> {
   return false;
 }
 
-/** @throws {WrongListError} if the store has a record that does not fit. */
+/** @throws {WrongListError} if the broker has a record that does not fit. */
 async function hasRecord(list: PartitionList, name: string, broker: Broker): Promise<boolean> {
   const stored = await read(await open(name, broker));
   if (stored === undefined) return false;
