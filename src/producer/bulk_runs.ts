@@ -128,7 +128,7 @@ async function act(
       throw refusal("it has changed meanwhile");
   };
   const target = { ...given, assertMeant };
-  // Its parent may be restarted too, and then starts a new child.
+  // Otherwise the child could run twice: its parent may be restarted too, and then starts a new child.
   if (action === "restart" && entry.isChild)
     throw refusal("it is a child. Restart its parent, or this run alone");
   if (action === "cancel") {
@@ -151,7 +151,7 @@ async function reasonOf(error: unknown, { target, entry }: FoundRuns): Promise<s
   if (error instanceof RunRefusedError || error instanceof TooLargeError)
     return error.message.slice(error.message.indexOf(`${entry.id}: `) + entry.id.length + 2);
   if (!(error instanceof UnknownJobError)) throw error;
-  // Without transactions, a run is listed before it is stored.
+  // A new entry stays. Without transactions a run is listed before it is stored, so it may yet arrive.
   const mayArrive = entry.version === 0 && target.platform.wallNow() - entry.changedAt < CLOCK_SLACK_MS;
   if (!mayArrive) await unlist(target.queue, [entry]);
   return "it is gone";

@@ -24,7 +24,7 @@ export async function cancelJob(
 }
 
 async function cancelPlain({ queue, ends }: FullTarget, id: string): Promise<JobState | undefined> {
-  // The broker's answer names neither the job's key nor its customer.
+  // Looks the job up first: its record needs the key and the customer, which `cancel` does not return.
   const job = (await ends?.keepDone()) ? await newest((...query) => queue.find(id, ...query)) : undefined;
   const was = await queue.cancel(id);
   if (job && job.state !== "done" && was && was !== "done") await ends?.recordCancelled([job]);

@@ -50,7 +50,7 @@ async function deleteBlockers(queue: FullQueue, store: PauseStore): Promise<numb
 async function deleteAllButBlockers(queue: FullQueue, store: PauseStore): Promise<number> {
   for (let [deleted, limit] = [0, MAX_LISTED]; ;) {
     const listed = await queue.peek("delayed", limit, { withBodies: false, withoutPaced: true });
-    // A job becomes a blocker together with its report, so this knows all that were listed.
+    // Read after the peek, so that no listed blocker is missed: its report is stored together with its delay.
     const blockers = Map.groupBy(await blockersOf(store), ({ id }) => id);
     const now = store.platform.wallNow();
     const others = listed.filter((job) => !blockers.get(job.id)?.some((one) => isBlocker(job, one, now)));

@@ -49,9 +49,9 @@ export async function pageOfJobs(
     throw new TooLargeError(
       `Pages end after ${MAX_DEPTH} jobs, and there are more. Add a key, or use counts`,
     );
-  // New jobs may have moved the last one back.
+  // Reads twice as deep, because new jobs may have pushed the previous page's last job further back.
   const limit = 2 * Number(depth) + query.limit + 1;
-  // Only refs can get a page its bodies afterwards, and jobs that are done have none.
+  // Reads the bodies of just this page afterwards, by their refs. Jobs that are done have no refs.
   const addsBodies =
     after === undefined && query.withBodies === true && state !== "done" && isFullTarget(target);
   const all = await firstJobs(target, state, {
@@ -60,7 +60,8 @@ export async function pageOfJobs(
     after,
     ...(addsBodies && { withBodies: false }),
   });
-  // Ready jobs with keys change places, so there a mark stands for all the jobs before it too.
+  // Ready jobs with keys change places. From the first such job on, a mark also covers all jobs before it.
+  // Otherwise the next page would skip a job that has moved in front of the marked one.
   const firstKey = state === "ready" ? all.findIndex(({ key }) => key !== undefined) : -1;
   const marks: string[] = [];
   for (const [index, job] of all.entries())

@@ -115,7 +115,7 @@ export class RepeatableGroup {
     const isNew = this.#record === undefined;
     const { seed } = this.#record ?? this.#own;
     const record = stored?.record;
-    // A call that has begun must not take the end of its own group for a free id.
+    // Only a new call may take a free id. Otherwise a call whose own group has ended would enqueue it again.
     if (isNew && (record === undefined || (record.seed !== seed && (await this.#isOver(record)))))
       return this.#write(this.#own);
     if (record === undefined)
@@ -140,7 +140,8 @@ export class RepeatableGroup {
     await this.#request("changeGroup", queue.changeGroup({ kind: "open", id, group }));
     const openedAt = (await this.#groupOf(record))?.createdAt ?? 0;
     if (await this.#write({ ...record, openedAt })) return true;
-    // Another call may have got so far ahead that this one has opened the group again. That would never end.
+    // A faster call's group may have ended already, so that this call has opened it again.
+    // That copy would never get its members, so it is removed.
     const now = (await this.#read())?.record;
     if (now?.seed !== record.seed || (openedAt > (now.openedAt ?? Infinity) && now.stored > 0))
       await this.#request("changeGroup", queue.changeGroup({ kind: "forget", id }));
@@ -149,7 +150,8 @@ export class RepeatableGroup {
 
   async #addMembers(): Promise<boolean> {
     const { broker, queue } = this.#deps;
-    // Without `atomic`, the broker may store members and not their count. Their ids then keep out the copies.
+    // Without `atomic`, the broker may store members but not their count.
+    // `dedupe` keeps out a repeat's copies.
     const dedupe = !supports(broker, "atomic");
     const members = this.#members.map(({ opens: _, ...job }): NewJob => ({ ...job, dedupe }));
     const sizes = members.map((job) => jobSize(job) + JSON.stringify(job.headers).length);

@@ -51,7 +51,8 @@ export async function sendOnce(
       isShared || mayBePartial
         ? queue.enqueue(id, jobs, { isShared, mayBePartial })
         : queue.enqueue(id, jobs);
-    // Several jobs are left to all workers. Under load, separate requests also overlap better.
+    // Only a single job is handed to the worker in this process.
+    // Several are left to all workers, and under load separate requests overlap better.
     const worker =
       jobs.length === 1 && jobs[0]?.delayMs === 0 ? localWorkerOf(broker, queue.name) : undefined;
     const sending = worker ? worker.claimWith(jobs[0], send) : send();

@@ -28,7 +28,9 @@ const REQUESTS_PER_QUEUE = 20;
 /** How often a stop stores its cursor within the requests of one invocation. */
 const SAVES_PER_INVOCATION = 4;
 
-/** Ends the id of a stop that repeats an unfinished one. A first one spends no request on its cursor. */
+/**
+ * Ends the id of a stop that repeats an unfinished one. Only such a stop spends requests to store its cursor.
+ */
 const REPEATED = "_";
 
 const PHASES = ["hold", "search", "release"] as const;
@@ -80,7 +82,7 @@ export async function stopPage(
   const next = readCursor(page.cursor);
   if (next && (usedShares() > before || next.phase !== stop.phase || next.needed > stop.needed)) {
     const progress = { query, cursor: cursorOf(next) };
-    // The caller still gets this page if no request is left.
+    // Ignores a failure, so that the caller still gets this page if no request is left.
     await setHold(last, { of: heldBy(filter), by: next.id, until: next.heldUntil, progress }).catch(() => {});
   }
   return page;
@@ -141,7 +143,7 @@ async function nextPage(
 
 async function afterSearch(platform: FullTarget["platform"], stop: Stop): Promise<Stop> {
   const next = { ...stop, place: "", searched: stop.searched + 1 };
-  // If a check outlasts its hold, so will the next one.
+  // Gives up if a repeated search has outlasted its hold, because the next one would too.
   const isTooSlow = stop.searched > 0 && platform.wallNow() >= stop.heldUntil;
   if (next.searched >= Math.min(stop.needed, MAX_SEARCHES) || isTooSlow) return { ...next, phase: "release" };
   if (stop.needed > next.searched + 1) {
@@ -168,7 +170,8 @@ async function changeHolds(
   const from = Number(stop.place);
   const to = from + Math.ceil(platform.limits.requests / REQUESTS_PER_HOLD);
   const change = (some: readonly FullTarget[]) => Promise.all(some.map((target) => setHold(target, hold)));
-  // The hold with the cursor has to outlast the others.
+  // The last queue's hold has the cursor, so it is released last.
+  // Otherwise an interrupted stop loses its place.
   const lastAt = phase === "release" ? Math.min(to, targets.length - 1) : to;
   await change(targets.slice(from, lastAt));
   await change(targets.slice(lastAt, to));

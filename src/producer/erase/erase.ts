@@ -110,7 +110,7 @@ export async function erasePage(
   do {
     const [result, next] = await (progress.phase === "stop" ? stop : takeStep)(erasure, progress);
     all = withPage(all, result);
-    // The app's first alert may have created its queue meanwhile.
+    // A queue that was created meanwhile, as by the app's first alert, was not searched.
     if (next === undefined)
       return (await open()).length > given.length ? { ...all, isIncomplete: true } : all;
     progress = next;

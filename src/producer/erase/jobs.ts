@@ -46,7 +46,7 @@ export async function eraseJobs(
   });
   const doomed = jobs.filter((job, at) => !areNeeded[at] && whyKept(target, job) === undefined);
   const atOnce = doomed.some((job) => mayBeRun(target, job)) ? RUNS_PER_WRITE : JOBS_PER_PAGE;
-  // Deleting the first job of a key would let the second one run.
+  // From last to first, because deleting the first job of a key would let the second one run.
   const deleted = await deleteListed(target, doomed.toReversed(), directly, () => atOnce);
   const hasMore = found.length === passed + JOBS_PER_PAGE || passed + jobs.length < found.length;
   return {
@@ -75,7 +75,10 @@ function hasPages({ saved }: PeekedJob): boolean {
   return [...pagesOfRun(readSaved(saved)).values()].some((pages) => pages > 0);
 }
 
-/** An alert has `notUndone` behind the start of its body. One that has moved on stays as it was found. */
+/**
+ * Returns the jobs with the whole bodies of alerts, because `notUndone` lies beyond the part that was read.
+ * An alert that has moved on stays as it was found.
+ */
 async function withWholeAlerts({ queue }: FullTarget, jobs: readonly PeekedJob[]): Promise<PeekedJob[]> {
   const refs = jobs.filter(isAlert).flatMap(({ ref }) => ref ?? []);
   const whole = refs.length > 0 ? await queue.findRefs(refs, true) : [];
@@ -101,7 +104,7 @@ function namesNotUndone({ body }: PeekedJob): boolean {
   }
 }
 
-/** Returns a test for the jobs that go only with a kept run. It looks up each run once. */
+/** Returns a test for the jobs that must stay because a kept run needs them. It looks up each run once. */
 function neededJobs({ key, targets }: Erasure, own: FullTarget): (job: PeekedJob) => Promise<boolean> {
   const lookups = new Map<string, Promise<boolean>>();
   const lookUp = async (name: string, id: string): Promise<boolean> => {

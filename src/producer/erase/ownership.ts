@@ -36,7 +36,7 @@ export async function findOwned(
   const first = await queue.peek(state, FIRST_JOBS, ALERT_START);
   let [found, isUnsure] = [first, false];
   if (first.length === FIRST_JOBS) {
-    // Each of these may read the whole state, so the next one waits until the page has room.
+    // Each search may read the whole state, so the next one is skipped if the page is already full.
     found = await searchOwned(target, state, key, key, limit);
     if (found.length < limit)
       found = [...found, ...(await searchOwned(target, state, key, keyMark(key), limit))];
