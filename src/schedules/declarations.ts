@@ -103,7 +103,8 @@ export class Declarations {
     this.#seen = main?.version;
     if (isManifest(main)) return JSON.parse(main.value);
     await adoptAll(this.#store);
-    // Noted at once, because a drain may have no request left for more.
+    // Writes the manifest at once.
+    // Otherwise a drain that runs out of requests leaves the next one to search again.
     return (await this.#write([], { history: [] })) ?? (await this.#read(false));
   }
 

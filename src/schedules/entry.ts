@@ -100,7 +100,10 @@ export function isForgotten({ isRemoved, changedAt = 0 }: ScheduleEntry, now: nu
   return isRemoved === true && now - changedAt > REMEMBERED_MS;
 }
 
-/** Returns what stays of a schedule that a user deletes. Its old job must not bring it back. */
+/**
+ * Returns the entry that stays when a user deletes a schedule.
+ * One that was stored as a job needs it, or that job would bring the schedule back.
+ */
 export function deleted(entry: ScheduleEntry, now: number): ScheduleEntry | undefined {
   return entry.wasJob && { ...removed(entry, now), isPaused: undefined, moved: undefined };
 }
@@ -138,7 +141,7 @@ export function hasSameTimes(a: Pattern, b: Pattern): boolean {
   );
 }
 
-/** Returns a schedule with the pause of another copy. It goes on after the last run of either. */
+/** Returns a schedule with the pause of another copy. It goes on after the last occurrence of either. */
 export function mergeEntries(own: ScheduleEntry, other: ScheduleEntry): ScheduleEntry {
   const merged = { ...own, isPaused: own.isPaused ?? other.isPaused };
   const { at, last, isResumed, earlier } = other;
