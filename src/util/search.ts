@@ -27,7 +27,7 @@ export function usersSearchFor(text: string): (job: Searched) => boolean {
   return ({ id, key, error }) => matches({ id: chosen(id), key: chosen(key), error: chosen(error) });
 }
 
-/** Returns a text with its ASCII letters in lower case. Engines do not change other letters either. */
+/** Returns a text with its ASCII letters in lower case. A broker's search changes no other letters either. */
 export function lowerCase(text: string): string {
   return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
 }
