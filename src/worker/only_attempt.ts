@@ -12,11 +12,14 @@ import type { ActiveJob } from "./active_job.ts";
 
 type Callback = QueueHandler["callback"];
 
-/** Returns the callback that sets `call.onlyAttempts`. A context or `around` may end the call before that. */
+/**
+ * Wraps the callback, so that it sets `call.onlyAttempts` when the handler begins.
+ * If a context or `around` ends the call before that, no attempt has begun.
+ */
 export function notingOnlyAttempts(callback: Callback, call: ActiveCall): Callback {
   call.onlyAttempts = new Set();
   const begin = (jobs: readonly Job[], handle: () => unknown): unknown => {
-    // The worker has stopped waiting, and its jobs are back in their queue.
+    // The worker has given up on this call and its jobs are back in their queue, so they would run twice.
     if (call.isOver) return undefined;
     call.onlyAttempts = new Set(jobs);
     return handle();

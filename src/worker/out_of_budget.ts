@@ -56,7 +56,8 @@ export function outcomeAfterCutoff(
 function resultsFromCutoff(call: ActiveCall, outcome: Outcome, resource: Resource): boolean {
   switch (outcome.kind) {
     case "returned":
-      // A batch handler that marked some jobs as failed has done the others. Otherwise it missed the refusal.
+      // A batch handler that marked some jobs as failed has done the others.
+      // If it marked none, it has probably swallowed the refusal.
       return !call.jobs.some(hasFailed);
     case "retry":
       return outcome.isFree !== true;

@@ -103,7 +103,10 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     return reply;
   }
 
-  /** Renewals keep a hung handler's job alive forever. The steps of workflows have a default timeout. */
+  /**
+   * Warns of a handler without a timeout that runs for long.
+   * If it hangs, renewals keep its job held for ever. The steps of workflows have a default timeout.
+   */
   #warnOfLongCalls(now: number): void {
     const { state, context } = this.deps;
     if (context.isWorkflow || context.options.timeoutMs !== undefined) return;

@@ -23,17 +23,17 @@ export class RetryNews {
   /** Call when the broker has confirmed a verdict. */
   note(verdict: Verdict): void {
     const { worker, options } = this.#deps.state;
-    // Every worker polls before a longer delay has ended.
+    // A longer delay needs no wake, because every worker polls before it has ended.
     if (verdict.kind !== "retry" || verdict.delayMs > options.safetyPollMs) return;
     this.#hasNews = true;
-    // The rest of the stop may take as long as the slowest job.
+    // A stopping worker reports at once, because its slowest job may delay the close beyond this retry.
     if (worker.phase !== "running" && !worker.isDrain) this.#wakeOthers();
   }
 
   /** Call when a worker begins to stop, and when a worker or a drain closes. Never rejects. */
   async tell(): Promise<void> {
     const { state, budget } = this.#deps;
-    // The host of a lasting drain sets an alarm for later work.
+    // A lasting drain wakes nobody, because its host sets an alarm for later work.
     const mayTell =
       budget === undefined || (budget.kind === "bounded" && budget.requests.has(DRAIN_REQUESTS));
     // A full claim's reply does not say when the next job is due, and `retryAt` knew only the first retry.

@@ -29,7 +29,7 @@ export async function describeUnhandled(queue: BrokerQueue, platform: Platform):
     if (active.length === 0) continue;
     const names = active.slice(0, MAX_NAMED).map(({ name }) => `"${shownId(name)}"`);
     const all = `${active.length > 1 ? "schedules" : "schedule"} ${names.join(", ")}`;
-    // A Worker's tokens give no access to another app's queues, and a name may be a customer's.
+    // Names no schedule on Workers, where a token must not reveal another app's: a name may be a customer's.
     const which =
       platform.name === "workers" ? "schedules" : active.length > MAX_NAMED ? `${all} and more` : all;
     return `This app has no handler for its ${which}`;

@@ -16,7 +16,9 @@ export const RECENT_COUNTS = ["started", "retried", "dead", "lost", "failedSteps
 export type RecentRow = readonly [queue: string, from: number, counts: readonly number[]];
 
 const PERIOD_MS = 3 * MINUTE_MS;
-/** With a longer window, a lone failure would last until `EddyManyFailures` fires. */
+/**
+ * With a longer window, a single failure would count for long enough to fire the alert `EddyManyFailures`.
+ */
 const WINDOW_MS = 4 * PERIOD_MS;
 const MAX_ROWS = 200;
 

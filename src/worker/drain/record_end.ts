@@ -94,7 +94,7 @@ function notes(
   const recent = withDrain(recentRows(fromNote(stored)?.recent, at), counted, at);
   const drain = { at, ...end, ...(recent.length > 0 && { recent }) };
   const names = queues.map(({ handler }) => handler.queue.name);
-  // Over an open socket, a call is no request. Only a drain that has claimed jobs can tell.
+  // Over an open socket, the note costs no request. Only a drain that has claimed jobs knows if that is so.
   const isAffordable = requests.has(1) || (Boolean(end.report?.jobs) && !requests.paysForCalls);
   if (!history || names[0] === undefined || !isAffordable || !isNews(drain, stored)) return [];
   const writing = broker.noteDrain?.(names[0], toNote(drain, names, stored, memos), WRITE_WAIT_MS);
