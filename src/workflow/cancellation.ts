@@ -40,7 +40,7 @@ export async function progressOf(queue: FullQueue, job: PeekedJob): Promise<Canc
   const saved = readSaved(job.saved);
   const messages = withEarly(saved, job.signals ?? []).filter(isMessage);
   const kind = job.state === "delayed" && !saved.listed && saved.awaits?.[0]?.kind;
-  // Its journal would show neither children nor a cancel.
+  // An idle run's journal is not read, because it would show neither children nor a cancel.
   const isIdle = (kind === "sleep" || kind === "signal") && messages.length === 0;
   const journal = isIdle ? new Journal([]) : await journalOf(queue, saved);
   const hasNextRun = starterIn(journal, unreadIn(journal, messages)) !== undefined;
@@ -97,7 +97,8 @@ export class Cancellation {
           const asked = await Promise.all(
             some.splice(0, AT_ONCE).map(({ id }) => this.#cancelChild(theirs, id)),
           );
-          // The parent's verdict will delete them, and cannot write a record in their queue.
+          // Records their ends here.
+          // The parent's verdict will delete these children, but cannot write in their queue.
           await ends?.recordCancelled(asked.flat().filter(({ headers }) => KEPT_HEADER in headers));
         }
       } else {

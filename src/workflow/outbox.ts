@@ -59,7 +59,7 @@ export class RunOutbox {
   async check({ kind, isRefused, label }: Call, { queue, job, refusal }: OutboxJob): Promise<void> {
     const { queue: own, options } = this.#context;
     if (isRefused && refusal) {
-      // The function may not await the call.
+      // Reports the refusal too, because it would go unnoticed if the function does not await the call.
       this.#context.failed(refusal, { kind: "step", id: this.#delivery.id, step: label, isFinal: true });
       throw refusal;
     }

@@ -52,7 +52,7 @@ export interface ReplayHost {
   currentStep(): Call | undefined;
   /** The size of the stored journal. */
   bytes(): number;
-  /** Reports a call that has broken rule 1. */
+  /** Reports a call that the function has made after it awaited something other than a call of `run`. */
   late(reason: string): void;
 }
 
@@ -119,7 +119,9 @@ export class Replay implements FunctionState {
   #isInRound = false;
   /** The last round in which the function has made a call. */
   #calledIn = 0;
-  /** A helper may throw a failure again in any later round. */
+  /**
+   * True once the function has got a failure. It stays true, because a helper may rethrow that in any round.
+   */
   #hadFailure = false;
   /** The calls that the function can await. */
   readonly #open = new Set<Call>();
@@ -236,7 +238,7 @@ export class Replay implements FunctionState {
       );
     });
     for (let line = this.#next; line && this.blocked === undefined; line = this.#next) {
-      // A read may have found other data, which is no reason to block.
+      // With `allowReads`, a replay may end early because a read has found other data. That blocks no run.
       if (this.#host.workflow.allowsReads && (this.halt || (this.hasEnded && line.type === "call"))) {
         const { script, calls } = this.#journal;
         const first = script.slice(this.#position).find(({ type }) => type === "call");

@@ -79,7 +79,8 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
     try {
       return outboxJob(target, target.declared?.(queue) ?? queue, body, options);
     } catch (error) {
-      // The call may be older than the app's definition of its queue.
+      // Tries the queue as given.
+      // Otherwise a newer definition in the app would fail a call that the journal has.
       if (replay.isInJournal) return outboxJob(target, queue, body, options);
       throw error;
     }

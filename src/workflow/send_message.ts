@@ -258,7 +258,7 @@ class Sending {
       if (lengthOf([signal, ...messages.map((one) => one.signal)]) > MAX_INBOX_LENGTH) throw this.#full();
       return [...messages, { signal, customer, until: Math.floor(platform.wallNow()) + forMs }];
     });
-    // The run may have come, and looked for its messages, just before this one was stored.
+    // Tries again, because the run may have begun and read its kept messages just before this one was stored.
     const result = await this.deliver();
     if (result !== undefined) await this.#changeKept(others);
     return result ?? "kept";

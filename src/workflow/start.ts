@@ -101,8 +101,8 @@ function partsOf(outer: unknown, path: readonly string[], seen: Set<unknown>): P
 }
 
 /**
- * Only the schema can make instances. So it has run again, and its result gets the data of the first. Returns
- * true if that result has new fields.
+ * Puts the data of the first parse into a body that the schema has just made again, because only the schema
+ * can make instances. Returns true if that body has new fields.
  */
 function restore(body: unknown, parts: Parts): boolean {
   let hasNewFields = false;

@@ -167,7 +167,7 @@ export class RunStore {
     this.#forgiveCrashes();
     const otherwise = goOn && this.#withChanges(goOn);
     const verdict = conclude();
-    // A redrive starts the broker's count again.
+    // A dead letter drops its free attempts, because a redrive starts the broker's count again.
     if (verdict.kind !== "dead") this.#forgiveCrashes();
     else if (this.text.fields.freeAttempts) this.text.set({ freeAttempts: 0 });
     // A run that goes on at once, or after a short sleep, is listed as running.
@@ -193,7 +193,7 @@ export class RunStore {
 
   /** True if it is too early to list the run as running. Then a timer saves it again after a second. */
   #lags(): boolean {
-    // The extra save must not cost a run its last chance to fit into a drain.
+    // A run that barely fits into a drain is listed at once. The extra save could take its last request.
     if (this.#hasLagged || this.wasControlled || this.hadLongRun) return false;
     const { fields } = this.text;
     if (!mayLag(fields.listing?.state) || runOf({ state: "held" }, fields)?.status !== "running")

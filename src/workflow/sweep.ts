@@ -84,7 +84,7 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
   const groupIds = records.filter(({ name }) => name.startsWith(GROUP_IDS.after));
   for (const record of groupIds.slice(0, MAX_OWNERS)) if (!(await reviewGroupId(deps, record))) return false;
   if (hasMore && owners.length > MAX_OWNERS) {
-    // So many owners may hide a schedule that is due.
+    // Puts them all off, because so many due owners fill the page and may hide a schedule that is due.
     const writes = owners.map((one, n) => ownerWrite(one, readOwner(one), FIRST_SWEEP_MS + n * SPREAD_MS));
     return await send("writeRecords", () => queue.writeRecords(writes, []));
   }
@@ -171,7 +171,7 @@ async function review(
   const run = runOf(record);
   const job = await send("find", () => queue.find(id));
   const owned = pagesOfRun(readSaved(job?.saved));
-  // Two jobs can share an id, and the lookup shows only one of them.
+  // A job that is done but does not own these pages is another job with the same id, and counts as a miss.
   if (job === undefined || (job.state === "done" && !owned.has(run)))
     return wasMissed && !isMoving
       ? [{ at, pages, marks }, 0]

@@ -46,7 +46,7 @@ export class Losses {
       membership && (await this.#ofGroup(readMembership(membership))),
       parent && (await this.#ofParent(parent, job)),
     ];
-    // Last, so that little can arrive between this look and the deletion.
+    // Read last, so that few signals can arrive unreported between this lookup and the deletion.
     const unread = await this.#unread(job);
     return () => {
       const lost = [
