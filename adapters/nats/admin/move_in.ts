@@ -44,7 +44,7 @@ export async function moveIn(
   const { queue, intake, results, turns, uniqueIds } = tracking;
   const { names, store, clock } = queue;
   if (jobs.some((job) => job.dueAt !== undefined)) await queue.readClock(api);
-  // A mover without the queue's definition has the default window. The stream has the app's.
+  // Uses the stream's window, because a mover without the queue's definition knows only the default.
   const windowMs = moverWindowMs === 0 ? 0 : queue.dedupeWindowMs;
   const arrivals = jobs.map(
     (moved, at): Arrival => ({
@@ -92,7 +92,7 @@ export async function moveIn(
     const refusal = refused.get(one);
     if (refusal === undefined || refusal === "repeat") return 1;
     if (!isOtherKey(refusal.key, one.job.key)) return 0;
-    // Its old queue deletes it, so it arrives as a follow-up would.
+    // Another key holds its id. Its old queue deletes the job, so it would be lost without a stand-in.
     const { dueAt: _, ...moved } = one.moved;
     const standIn = { ...moved, ...withoutTakenId({ ...moved, delayMs: 0 }) };
     return moveIn(tracking, api, { id: `${id}-${at}`, jobs: [standIn] }, moverWindowMs);

@@ -163,7 +163,8 @@ export class Moving {
     this.#maxParked = count < whole.length ? count : 2 * this.#maxParked;
     const batch = whole.slice(0, count).filter((one) => one !== undefined);
     const end = async (ending: JetStreamApi): Promise<unknown> => {
-      // Without its key, a job gives the next one no turn. The lines then leave whole, in their order.
+      // The tombstone has no key.
+      // Otherwise the key's next job would get a turn, and the line would not move whole and in its order.
       const forget = ({ identity }: Leaving): Promise<unknown> =>
         store.update<JobRecord>(
           ending,

@@ -76,7 +76,7 @@ async function* inOrder(
     read += page.length;
     const stored = [...kept, ...page.filter((one) => one !== undefined)];
     stored.sort((a, b) => dueAtOf(a.subject) - dueAtOf(b.subject) || a.sequence - b.sequence);
-    // The next reply may have a lower sequence with the same due time.
+    // Holds back the jobs that share the next page's due time, because that page may have a lower sequence.
     const nextAt = dueAtOf(subjects[read] ?? "");
     kept = stored.filter((one) => dueAtOf(one.subject) === nextAt);
     yield stored.slice(0, stored.length - kept.length);
@@ -129,7 +129,7 @@ export async function* newestFirst(
       continue;
     }
     yield page.sort((a, b) => b.sequence - a.sequence);
-    // A span that grew over a gap would be far too long for the messages before it.
+    // Skips a gap by bisection. A span that grew to cross it would be far too long for the older messages.
     end = page.length > 0 ? from : await endOfMessages(oldest.sequence, from);
     if (page.length > 0) span = Math.ceil(span * Math.min(2, wanted() / page.length));
   }

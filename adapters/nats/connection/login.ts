@@ -26,7 +26,7 @@ export interface LoginOptions {
 }
 
 /**
- * White space is usually the end of a file's last line. The server would only say that the login is wrong.
+ * Catches a line break that was read with a secret's file. The server would only say that the login is wrong.
  */
 const isTrimmed = (text: string): boolean => text === text.trim();
 const TRIMMED = "without white space at its beginning or end";

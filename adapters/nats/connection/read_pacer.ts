@@ -12,7 +12,7 @@ import type { StreamInfo } from "nats.ws";
 
 /** As base64, this is 48 MB. The other 16 MB are for the jobs that a worker claims. */
 const MAX_BYTES = 36 * 1_048_576;
-/** A stream's size counts for this many milliseconds, because the stream may grow. */
+/** How long a stream's size is trusted, in milliseconds. The stream may grow meanwhile. */
 const SIZE_AGE_MS = 1_000;
 /** So few reads of a stream are not worth a request for its size. Otherwise each idle queue would make one. */
 const FEW_READS = 4;
@@ -85,7 +85,7 @@ export class ReadPacer {
     const reads = this.#of(stream);
     let some = this.#waiting.length === 0 ? this.#take(reads, queries, guessedBytes) : [];
     if (some.length < queries.length && this.#isOutdated(reads)) {
-      // Without a size, the reads only take longer.
+      // A failure is ignored, because without a size the reads only take longer.
       reads.measuring ??= measure()
         .catch(() => {})
         .then(() => {

@@ -23,11 +23,12 @@ export async function renewInherited(
     const sentAt = queue.now();
     const deliveries = inherited.map((message) => ({ message, reply: message.reply }));
     await tellServer(session, deliveries, IN_PROGRESS, "claim", timeoutMs / 4);
-    // The server also confirms the renewal of a job that it has given to another worker since.
+    // Only a renewal within the lease counts.
+    // The server also confirms a later one, although another worker may have the job by then.
     for (const message of inherited)
       if (queue.now() < message.sentAt + queue.leaseMs) message.sentAt = sentAt;
   } catch {
-    // They are released.
+    // The jobs keep their old `sentAt`, so they are returned below and do not start.
   }
   return inherited.filter(({ sentAt }) => sentAt < beganAt);
 }

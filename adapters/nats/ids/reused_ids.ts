@@ -62,7 +62,8 @@ export class ReusedIds {
     }
     const last = ended.sort((a, b) => this.#lastSequence(a) - this.#lastSequence(b)).at(-1);
     if (last === undefined) return { freedId: messageIdOfJob(id) };
-    // The new job must find the last one's result, to delete it. A follow-up may be part of that very ack.
+    // Waits for the last job's result, which would otherwise be stored too late to be deleted.
+    // A follow-up does not wait, because it may be part of that very ack.
     if (last.value.ending?.kept && !sender) await this.#records.awaitEnd(api, last.key);
     if (ended.length > 1) await skipRecords(this.#queue, api, id, last.revision, freed);
     return { freedId: `after:${last.value.uid}:${id}` };

@@ -122,7 +122,10 @@ export class UniqueIds {
     return key === undefined ? undefined : { key };
   }
 
-  /** Cancels the jobs that a starting job replaces. One that has begun keeps its key's turn, or was redriven. */
+  /**
+   * Cancels the jobs that a starting job replaces.
+   * Spares a job that has begun before, which keeps its key's turn or was redriven.
+   */
   async cancelReplaced(api: JetStreamApi, id: string, replaces: string): Promise<void> {
     const { store, name } = this.#queue;
     const isReplaced = (record: JobRecord): boolean => isWaiting(record) && !record.holder;

@@ -28,7 +28,8 @@ export interface NextInLine {
 }
 
 /**
- * Call beside the write that ends a job. Never rejects.
+ * Returns the next job in the key's line, if a handover is possible. Call while the write that ends a job is
+ * in flight. Never rejects.
  *
  * @param inLineAt the sequence of the job's own message, if a quick job ends before that has left the line.
  */
@@ -74,7 +75,10 @@ function isOnlyOrdered(ledger: Ledger | undefined): boolean {
   return ledger?.perKey?.ordered === true && !needsGate(ledger);
 }
 
-/** False if the queue stored nothing between the job's enqueue and its turn. A lone job then reads nothing. */
+/**
+ * False if the queue stored nothing between the job's enqueue and its turn.
+ * That saves a lone job the reads for a handover.
+ */
 function hasWaited({ former, message }: JobRecord): boolean {
   return former?.at(-1)?.sequence !== (message?.sequence ?? 0) - 1;
 }

@@ -37,7 +37,7 @@ export class StateMark {
     return info !== undefined && hasMark(info);
   }
 
-  /** Does nothing for a user who may not change the stream, whose jobs must run all the same. */
+  /** Sets the mark. Does nothing if the user may not change the stream, because jobs must still run. */
   async set(api: JetStreamApi): Promise<void> {
     if (this.#wasSeen || this.#wasRefused) return;
     const { config } = await this.share(api, api.streamInfo(this.#stream));

@@ -60,7 +60,8 @@ export async function* walk(
     if (first === undefined || page.length <= (MAX_LANES * LANE_LENGTH) / 2) continue;
     let seq: number = first.sequence;
     for (let isDense = true; isDense;) {
-      // A sequence beyond the stream's end is no gap, because it may get its message a moment later.
+      // Stops at the stream's end.
+      // Otherwise a sequence that gets its message a moment later would be skipped.
       const left = (await api.streamInfo(stream)).state.last_seq + 1 - seq;
       const size = nextPageSize(read, wanted);
       const queries = Array.from({ length: Math.min(left, size) }, (_, at) => ({ seq: seq + at }));

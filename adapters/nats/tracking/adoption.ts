@@ -103,7 +103,7 @@ export class Adoption {
     else this.#advance({ jobs, dead, doneAt });
   }
 
-  /** True for the message of a job that has a record only if it gets one here. */
+  /** True if the message's job needs a record, and only adoption would give it one. */
   takes(envelope: Envelope): boolean {
     return envelope.turn === undefined && this.#lacksWindow(envelope);
   }
@@ -122,7 +122,7 @@ export class Adoption {
   async catchUp(api: JetStreamApi): Promise<boolean> {
     const { name } = this.#queue;
     const until = this.#queue.now() + api.timeoutMs / 2;
-    // A slice that has begun before this call may end too early.
+    // Waits for a running slice instead of sharing it, because it may miss the newest messages.
     await Promise.allSettled([this.#slice]);
     do {
       const end = await this.#nextSlice(api);
@@ -222,7 +222,7 @@ export class Adoption {
     if (this.#progress === undefined) return "atEnd";
     let savedAt = queue.now();
     let hasRead = false;
-    // A job that dies meanwhile is met among the dead letters.
+    // The dead letters are read last. Otherwise a job that dies meanwhile could be missed in both streams.
     for (const stream of ["jobs", "dead"] as const) {
       let next = ends[stream];
       for await (const page of walk(api, names[stream], ">", unread(stream))) {
@@ -285,7 +285,10 @@ export class Adoption {
     if (entry !== undefined && this.#progress !== undefined) this.#advance(entry.value);
   }
 
-  /** The metadata serves a queue without a state stream, and tells each `open` that the pass is done. */
+  /**
+   * Saves the progress in the state stream. The metadata gets it if there is no such stream, and once the
+   * pass is done, so that each `open` sees that.
+   */
   async #save(api: JetStreamApi): Promise<void> {
     const { store } = this.#queue;
     const merged = (stored: Progress = START): Progress | undefined => {

@@ -47,12 +47,12 @@ export async function clearJobs(
   const { queue, records } = deps;
   let isFull =
     (await queue.store.has(api, `${JOB}.>`)) && isNearlyFull(await api.streamInfo(queue.names.state));
-  // The message of a cancelled job may still be stored.
+  // Jobs that were cancelled earlier, but whose message is still stored. They must not count as cleared.
   const stayed: JobRecord[] = [];
   const seen = new Set<string>();
   const before = await cancelEach(api, deps, async (entry) => {
     const { key, value } = entry;
-    // The scan meets a record again after it has cancelled it.
+    // The scan meets a record again after cancelling it, which must not count as an earlier cancel.
     const wasCancelled = value.state === "cancelled" && !seen.has(key);
     seen.add(key);
     if (wasCancelled && !isPending(value) && (await records.load(api, value, value.message)))
@@ -96,7 +96,7 @@ async function cancelEach(
   for await (const page of store.pages<JobRecord>(api, `${JOB}.>`)) {
     const entries = await allEnded((await records.withoutRevived(api, page)).map(cancel));
     pages.push(entries.filter((entry): entry is JobEntry => entry?.value.state === "cancelled"));
-    // Workers never stop writing.
+    // Stops at the end that the stream had at first. Otherwise busy workers would keep the scan going.
     if (page.some(({ revision }) => revision > state.last_seq)) break;
   }
   return pages;

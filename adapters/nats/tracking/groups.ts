@@ -172,7 +172,7 @@ export class Groups {
       return changed;
     };
     const entry = await store.update(api, key, change, known);
-    // A group and its copy tell each other to forget, which has to end somewhere.
+    // Otherwise a group and its copy would tell each other to forget for ever.
     const isEcho = !existed && arrivals.every(({ message }) => message.kind === "forget");
     if (entry !== undefined && !isEcho) await this.#finish(api, entry);
     return arrivals.map(() => existed);

@@ -23,9 +23,12 @@ export async function purge(deps: PurgeDeps, api: JetStreamApi, key: string): Pr
   await allEnded([purgeCancelled(deps, api, key), deps.results.purge(api), deps.groups.finishAll(api)]);
 }
 
-/** A cancelled job keeps its message while its handler runs, or if its caller has died halfway. */
+/**
+ * Removes the messages of cancelled jobs.
+ * One stays behind while its job's handler runs, or if the cancel stopped halfway.
+ */
 async function purgeCancelled({ queue, records }: PurgeDeps, api: JetStreamApi, key: string): Promise<void> {
-  // Without its message, another key's job could lose its turn while it still runs.
+  // Spares another key's job that still runs, because without its message it could lose its turn.
   const isGarbage = ({ value }: JobEntry): boolean =>
     value.state === "cancelled" && (value.key === key || !isStopping(value));
   for await (const page of queue.store.pages<JobRecord>(api, `${JOB}.>`)) {

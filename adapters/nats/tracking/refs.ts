@@ -151,7 +151,7 @@ export class NatsRefs {
         if (isChanged && entry) gone.push({ ...entry.value, messages: trailOf(entry.value), sparesOthers });
         return isChanged;
       }
-      // The worker of an unfinished plain job would not notice.
+      // An unfinished plain job cannot be deleted, because its worker would not notice.
       if (state !== "dead") return false;
       const { discard, deleted } = await deletePlainDead(this.#deps.queue, api, stored, entry);
       if (deleted) gone.push({ ...deleted, sparesOthers });
@@ -169,13 +169,14 @@ export class NatsRefs {
     const copies = await allEnded(
       jobs.map(async ({ stored, entry, identity, isPlain }) => {
         if (isPlain) return readyCopy(queue.names, stored);
-        // Also the move that a failed call has left open, or the later jobs would overtake that one.
+        // Includes a move that a failed call has left open. Otherwise later jobs would overtake that job.
         return entry?.value.move === "ready" && isSameLocation(entry.value.message, identity.location)
           ? records.prepareCopy(api, entry, stored)
           : undefined;
       }),
     );
-    // The copies leave together, so that the requests for one record do not change their order.
+    // The copies are published together.
+    // Otherwise a job whose record takes more requests would fall behind later jobs.
     const running = jobs.map(async (job, at) => {
       const { stored, entry, isPlain, isChanged } = job;
       const ack = copies[at] && (await publishMessage(api, copies[at]));
