@@ -170,7 +170,8 @@ export function readDeliveries(columns: unknown, bodies: Uint8Array | null, leas
 }
 
 /**
- * A job keeps its place when a lease ends, so the ref has its attempts. A restored backup can repeat a place.
+ * Returns a job's ref. It has the attempts, because a job keeps its place when a lease ends. It has the
+ * enqueue time, because a restored backup can repeat a place.
  */
 function refOf([place, , attempts, enqueuedAt, , , , , , , , state]: Fields): string | undefined {
   // A job that waits for its group has no row.
