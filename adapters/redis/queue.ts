@@ -385,7 +385,7 @@ export class RedisQueue implements BrokerQueue {
     if (!Array.isArray(pairs)) throw this.#unexpectedReply("readRecords");
     const page = readPage(pairs, more === 1);
     if (query.kind !== "named" || !page.hasMore || pairs.length === 0) return page;
-    // They do not fit into one reply.
+    // The records did not fit into one reply, so the rest is read now.
     const found = new Set(page.records.map(({ name }) => name));
     const rest = await this.readRecords({ ...query, names: query.names.filter((name) => !found.has(name)) });
     return { ...rest, records: [...page.records, ...rest.records] };
@@ -581,7 +581,8 @@ export class RedisQueue implements BrokerQueue {
     const { settle } = request;
     const [first] = settle;
     if (first !== undefined && settle.length === 1) {
-      // No request could carry it, so it would be sent for ever.
+      // The job becomes a dead letter.
+      // Otherwise its verdict, which fits no request, would be resent for ever.
       const error =
         "The job's saved text, its result or its next jobs are larger than a request may be " +
         `(${this.#connection.options.maxRequestBytes} bytes); make them smaller, or raise maxRequestBytes`;

@@ -73,7 +73,7 @@ async function readBehind(
   async function readAround(from: number, most: number): Promise<PeekedJob[] | undefined> {
     const listed = await read(from, most);
     const start = listed.findLastIndex(wasShown) + 1;
-    // The caller takes a short list for the end.
+    // Never returns a page that the read has cut short, because the caller would take it for the last one.
     if (start === 0 || (start + limit > most && listed.length === most)) return undefined;
     return listed.slice(start, start + limit).map(({ job }) => job);
   }
@@ -83,7 +83,7 @@ async function readBehind(
   for (let reach = limit; ; reach *= 4) {
     const from = Math.max(0, index - reach);
     const moved = (await read(from, index - from + reach + 1, false)).findLast(wasShown);
-    // Workers or producers are busy, so the job will have moved again by the next request.
+    // Reads with a margin, because the job has just moved and will probably move again.
     const margin = Math.ceil(limit / 2);
     if (moved !== undefined) return readAround(Math.max(0, moved.index - margin), limit + 1 + 2 * margin);
     if (from === 0) return undefined;

@@ -53,7 +53,8 @@ export async function listJobs(
   const isPage = options.after !== undefined;
   // Jobs move forward between two steps, as others are claimed or come due. So these read the last ones again.
   const rereads = isKey || (isPage && state !== "dead") || (state === "delayed" && !search);
-  // By their records, so that a job counts once. A list that lost its repeats later would look like the end.
+  // Keyed by record, so that a job that is read twice counts once.
+  // Dropping repeats afterwards would shorten the list, and the caller would take that for the end.
   const found = new Map<string, ListedJob>();
   /** The most jobs that the next step finds again. */
   let repeats = 0;

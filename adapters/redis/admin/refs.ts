@@ -70,7 +70,7 @@ async function sendRefs(
     if (hasMessages(queues)) for (const name of queues) receivers.add(name);
     left.splice(0, read);
     mayScan = read === 0;
-    // A full database has no room for an index, and deletes have to work there.
+    // A failure is ignored: a full database has no room for an index, and deletes must still work there.
     if (mayScan) await buildIndex(run).catch(() => {});
   }
   return [matches, [...receivers]];

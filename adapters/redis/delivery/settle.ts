@@ -109,7 +109,7 @@ function stepsOf(
     } else {
       args.push(group.leaseId, "0", String(members.length));
       const length = lengths.get(group.leaseId);
-      // With many children, they are too many for one call.
+      // Not `push(...)`, because a verdict with many children has more arguments than a call can take.
       for (const arg of members.flatMap((one) => verdictArgs(one, length, maxJobs, isFull))) args.push(arg);
       // A verdict that fills the outbox is alone in its group.
       for (let left = outboxSteps(members[0] as Settlement, maxJobs); left > 0; left--) {
@@ -122,8 +122,8 @@ function stepsOf(
 }
 
 /**
- * Returns the settlements in groups. Acks may be reordered, so a lease with nothing else gets one group. Of
- * other leases, only what follows each other gets into one group.
+ * Returns the settlements in groups. A lease with only acks gets one group, because acks may be reordered.
+ * For any other lease, only consecutive settlements share a group.
  */
 function groupByLease(settlements: readonly Settlement[]): Group[] {
   const ordered = new Set<string>();
@@ -146,7 +146,7 @@ function groupByLease(settlements: readonly Settlement[]): Group[] {
       }
     }
     group.positions.push(at);
-    // The script stores such a text last, so the next verdict would not see it.
+    // Ends the group. The script stores this save's text last, so the group's next verdict would not see it.
     if (verdict.kind === "save" && (verdict.enqueue ?? verdict.writes ?? verdict.messages))
       group = lastOrdered = undefined;
   }

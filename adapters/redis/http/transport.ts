@@ -140,7 +140,7 @@ export class HttpClient implements RedisClient {
       });
       replies.push(await this.#replyTo(verb, reply));
     }
-    // Only now is it clear that the server did not refuse every request.
+    // Set only after success. Otherwise a server that refused every request would seem to lack pipelines.
     this.lacksPipeline = true;
     return replies;
   }

@@ -144,7 +144,7 @@ local function save_jobs(jobs)
     measure(state, whole_size(job.new_record or job.record))
     if job.wakes then woken[#woken + 1] = job elseif job.added then rewrite(job, job.new_record) end
   end
-  -- Last, because indexes count from the end of their list.
+  -- Last, because indexes count from the end of their list. An appended job would shift them.
   run_jobs(woken)
 end
 `;

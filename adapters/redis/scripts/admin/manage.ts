@@ -26,7 +26,7 @@ prepare()
 for id in arg do
   local open = try('LINDEX', lease_key(id), 0)
   if not open then
-    -- The claim may still arrive.
+    -- Marks the lease as ended. Otherwise a claim that arrives late would take jobs that nobody runs.
     set_for(${REMEMBER_LEASE_MS}, lease_key(id), '*')
   elseif not error_in(open) then
     take_back(id, false)

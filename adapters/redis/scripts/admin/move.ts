@@ -35,7 +35,8 @@ local BATCH = PREFIX .. 'batch'
 if arrived ~= '' and call('LINDEX', BATCH, 0) == arrived then call('UNLINK', BATCH) end
 local expired = call('ZRANGEBYSCORE', LEASES, '-inf', whole(now()), 'LIMIT', 0, ${MAX_LEASES})
 for _, id in ipairs(expired) do
-  -- Its handler must not run again, so an exchange tries its verdict.
+  -- The lease has a verdict that was set aside, so an exchange must try that first.
+  -- Otherwise its job would move, and run again.
   if state.full and is_aside(id) then return {'ok', 'outbox'} end
 end
 local function end_expired()

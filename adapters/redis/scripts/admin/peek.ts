@@ -194,7 +194,7 @@ elseif where == 'delayed' then
   look_at_scores(DELAYED, '(' .. whole(now()), '+inf')
 elseif where == 'held' then
   local leases = call('ZRANGE', LEASES, 0, -1)
-  -- Each renewal changes their order.
+  -- Sorted by id, because each renewal changes the order of the leases between two pages.
   if is_page then table.sort(leases) end
   for _, id in ipairs(leases) do
     look_at_lease(id)

@@ -216,7 +216,7 @@ local function search(has_cancelled)
     local record, is_read, field, index = seek(command, key)
     if record and at == 1 and deed ~= 'signal' then
       record = first_waiting(record)
-      -- The delayed job is still found if the other one is not.
+      -- Visits the delayed jobs again at the end, in case the other job is not found.
       if not record then route[#route + 1] = route[1] end
     end
     if record then
@@ -224,7 +224,7 @@ local function search(has_cancelled)
       local due = key == DELAYED and deed ~= 'signal' and tonumber(call('ZSCORE', key, record))
       local where = due and due > now() and 'delayed' or 'ready'
       local job = {key = key, field = field, index = command == 'LRANGE' and index, record = record}
-      -- Otherwise a ready job may have this id too, as after a redrive.
+      -- A job in an unwanted state does not end the search. After a redrive, a ready job may have its id too.
       if wants(where) then return act(where, job, record, due or nil) end
     end
     -- A signal prefers an index to several requests, between which it could miss its job.

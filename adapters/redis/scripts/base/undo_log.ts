@@ -198,7 +198,7 @@ local function log_removals()
   for i = count, 1, -1 do
     local commands = change.removals[i].logged or {change.removals[i]}
     for at = #commands, 1, -1 do
-      -- Running it twice would lose jobs.
+      -- A pop without a condition is not logged, because running it twice would lose jobs.
       if commands[at].only_if or not contains(commands[at][1], 'POP') then if_stopped(commands[at]) end
     end
   end

@@ -174,7 +174,7 @@ local function carry_out(record, verdict, finished, follow_ups)
   end
   end_id(verdict.id_ms, held_id(record))
   if verdict.keep or contains(record, '\r') then
-    -- With NewJob.unique, the next job may be waiting already.
+    -- With NewJob.unique, the next job may be waiting already. Lookups would show this result in its place.
     local id = state.keys == '2' and marks(record)
     if id and not is_unheld(state, id) then return forget_done(state, {id}) end
     if not state.kept then insist({'HSET', QUEUE, 'kept', '1'}) end

@@ -25,13 +25,14 @@ export const HOLDER_KEYS = lua`
 local function id_key(q, id) return q.prefix .. 'id:' .. id end
 local function holder_key(q, id) return q.prefix .. 'holder:' .. id end
 
--- Returns the stored keys of an id, or '' if they are unknown. The text expected saves the check.
+-- Returns the stored keys of an id, or '' if they are unknown.
+-- If they equal expected, skips the expiry check.
 local function stored_keys(q, id, expected)
   local keys = try('GET', holder_key(q, id))
   if type(keys) ~= 'string' then return '' end
   if keys == expected then return keys end
   local left = try('PTTL', holder_key(q, id))
-  -- A token need not allow PTTL.
+  -- If the token does not allow PTTL, the keys are trusted.
   if error_in(left) then return keys end
   local id_left = call('PTTL', id_key(q, id))
   if left < 0 then return id_left > ${HELD_ID_MS / 2} and keys or '' end
@@ -44,7 +45,7 @@ local function store_keys(send, q, id, keys)
   send({'PEXPIRE', id_key(q, id), '${HELD_ID_MS}'})
 end
 
--- Call when a job with this key has left holders behind. Returns the keys from before.
+-- Removes a job's key from those of its id, which has this many holders left. Returns the keys from before.
 local function release_key(id, key, holders, window)
   local name, own = holder_key(state, id), '|' .. key
   local keys = holders > 0 and stored_keys(state, id) or own

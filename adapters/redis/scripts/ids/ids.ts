@@ -89,7 +89,7 @@ local function release_id(id, key, window)
   local holders = count_down(id, window)
   local keys = holders and key and release_key(id, key, holders, window)
   return holders and function()
-    -- The other holders may have keys.
+    -- Keeps the expiry if other holders are left. Otherwise their keys would become unknown.
     insist({'SET', id_key(state, id), holders + 1, holders > 0 and 'KEEPTTL' or nil})
     if keys and keys ~= '' then store_keys(insist, state, id, keys) end
   end

@@ -75,7 +75,7 @@ end
 
 local function forget_group(group)
   loaded[group.key] = false
-  -- It goes before its last member, without which it would never end.
+  -- Removed before its last member. Otherwise a script that stops in between leaves a group that never ends.
   table.insert(change.removals, 1, {is_shared = true, 'UNLINK', group.key})
   on_commit({is_shared = true, 'ZREM', group.prefix .. 'groups', group.id})
   local target = reach(group.target)
