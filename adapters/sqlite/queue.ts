@@ -237,7 +237,8 @@ export class SqliteQueue implements BrokerQueue {
     const chosen = new Set(states);
     const slices = this.#slices("clear");
     const done = chosen.has("done") ? await this.#clearDone(slices) : 0;
-    // Do this before the line is drawn. If the database cannot grow, it makes the space for that.
+    // Clears one slice before the line is drawn.
+    // Otherwise a full database may have no room for the line's row.
     const first = await slices.next(Infinity, (tables, now, rows) => {
       const cleared = clearSlice(tables, chosen, belowLast(tables), now, rows);
       const line = drawLine(tables);

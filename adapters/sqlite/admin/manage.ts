@@ -17,8 +17,8 @@ export function drawLine({ sql }: Tables): number {
 }
 
 /**
- * Just below the last `seq`. Jobs up to it can be removed before the line is drawn, without any `seq` being
- * used twice.
+ * Returns the `seq` just below the last one.
+ * Jobs up to it can be removed before the line is drawn, without any `seq` being used twice.
  */
 export function belowLast({ sql }: Tables): number {
   return Number(sql.lastSeq.get()?.seq ?? 0) - 1;

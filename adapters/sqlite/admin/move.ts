@@ -66,7 +66,7 @@ function newBatch(tables: Tables, limit: number, now: number): MovedBatch | unde
     return row;
   };
   const count = inSlice(rows, { get: putAside }, MAX_MOVED_BYTES);
-  // Not earlier, because that gives the next job of the key another place.
+  // Only after all rows are put aside, because a key's next job gets a new `seq` with its turn.
   for (const key of keys) callNext(tables, key, now);
   const id = crypto.randomUUID();
   const seqs = rows.slice(0, count).map((row) => Number(row.seq));

@@ -36,7 +36,7 @@ export function peekPage(
   // A job that gets its key's turn becomes the last one of its level, and may pass the bookmark.
   const stampOf = ({ levelsBefore = 0 }: Partial<Section> = {}): string =>
     hashOf(JSON.stringify(LEVELS.slice(0, levelsBefore).map((level) => sql.lastReady.get(queue, level, 1))));
-  // So do due jobs that have become ready. The bookmark's job is the first to go.
+  // Due jobs that become ready may pass it too. The bookmark's own job leaves first, so only that is checked.
   const hasLeft = sections[index]?.hasDueJobs && sections[index].rows(dueAt, seq - 1, 1)[0]?.seq !== seq;
   const isPassed = hasLeft || (fields[3] && fields[3] !== stampOf(sections[index]));
   const hasLines = state === "ready" && Number(sql.counts.get(queue)?.waiting) > 0;

@@ -162,7 +162,7 @@ function lastText({ sql }: Tables, lease: LeaseAtWork, seq: number, verdict: Ver
     if (isKept && saved === undefined) added = (takeAppended(sql, seq) ?? "") + added;
     else sql.forgetAppended.run(seq);
   }
-  // These write the job's row anyway, and a Durable Object pays for each write.
+  // A retry or an ack writes the job's row anyway, and a Durable Object pays for each write.
   const takesText = verdict.kind === "retry" || verdict.kind === "ack";
   if (added !== "" && !takesText) sql.saveAppended.run(added, seq);
   if (saved !== undefined && !takesText) sql.save.run(saved, seq);

@@ -92,7 +92,7 @@ export function enqueueSync<Input>(
         now,
         queue.dedupeWindowMs,
       );
-      // The job may have replaced one with children.
+      // If the job has replaced one with children, they must learn of that.
       deliverMessages(sql, queue.name, forwardings.get(db) ?? {}, now);
       return outcome;
     }),
