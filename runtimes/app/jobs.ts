@@ -166,7 +166,7 @@ export function jobsOn<Own extends Host>(
   const methodsOn = (real: Host, partition?: string, customer?: string): JobsMethods => {
     const own = (): Host => seam.host ?? real;
     const assertMayChange = (): void => own().assertMayChange?.();
-    // A call without its partition is refused in tests too.
+    // Otherwise a call that names no partition would pass in tests, and be refused in production.
     const store = real === partitioned ? () => real : own;
     const wakes = waking(settings, own, partition);
     const drain: JobsMethods["drain"] = async (options) =>
@@ -242,7 +242,7 @@ export function jobsOn<Own extends Host>(
         const queue = forCustomer(given, customer);
         if (partitioned && partition === undefined) throw partitionRequired();
         const signer = { secret: secret(), partition, customer: customerOf(queue) };
-        // A chat signs a token for each request, and needs no connection for that.
+        // Such a token needs no lookup. Otherwise a chat would connect to the broker for each request.
         if (options?.opensAnyJob)
           return await streamToken({ ...signer, platform: { wallNow: Date.now } }, queue, id, options);
         return await own().withPorts((ports) => streamToken({ ...signer, ...ports }, queue, id, options));

@@ -160,7 +160,7 @@ export class Methods {
     const ownGroup = copyGroup(group, this.#app.declared, keep);
     const enqueued = await this.#calls.write(
       (producer) => producer.enqueueMany(to, own, ownGroup),
-      // A group may be complete at once.
+      // If the group is complete at once, its `whenDone` job may be ready in another queue.
       () => ({ jobs: own, queue: group === undefined ? to.name : undefined }),
     );
     this.#app.onEnqueued(to);
@@ -544,7 +544,7 @@ export function methodsOf(app: App): ProducerMethods {
   return Object.fromEntries(NAMES.map((name) => [name, Reflect.get(methods, name).bind(methods)])) as never;
 }
 
-/** Otherwise an adapter would refuse the id in its stored form, and with the rules for that form. */
+/** Checks the id as the caller wrote it. An adapter's error would describe the id's stored form instead. */
 function assertId(id: string, verb: string): void {
   validateValue("id", ID, id, `for ${verb}`);
 }

@@ -33,7 +33,7 @@ const NO_ASSETS =
 export function createDashboard(jobs: BaseJobs, options: WorkersDashboardOptions = {}): RouteHandler {
   const { files = dashboardRoutes(readAsset), ...rest } = options;
   validateValue("files", having("fetch", "dashboard from eddy/dashboard"), files, "for the dashboard");
-  // The route refuses options that are no object.
+  // Invalid options are passed on unchanged, so that the route refuses them.
   return routeWithFiles(jobs, files, isRecord(options) ? rest : options);
 }
 

@@ -30,7 +30,7 @@ const BACKGROUND_MS = 25_000;
 /** The share of an invocation's requests for a drain in the background. The route has the rest. */
 const BACKGROUND_SHARE = 0.6;
 
-/** The producer calls of one synchronous run. */
+/** The producer calls that are made with no `await` between them, and so share a connection. */
 interface SharedCalls {
   readonly producer: Promise<Producer>;
   readonly calls: Promise<unknown>[];
@@ -81,7 +81,8 @@ export function workersHost(
       const worker = definition();
       const drain = (): ReturnType<typeof via> =>
         via(worker, { ...given, ...ports, budget }, { isBackground });
-      // Without `nodejs_compat`, the loop cannot leave the request's context for single calls.
+      // Without `nodejs_compat`, the loop cannot leave the request's context for each handler. So the whole
+      // drain leaves it.
       return AsyncResource ? drain() : (await onlyBindings())(drain);
     });
   };

@@ -33,7 +33,7 @@ export class Session {
   readonly #definition: () => WorkerDefinition;
   readonly #costs: CheckedBudget;
   readonly #newProducer: () => Producer;
-  /** By the queues that they drain. */
+  /** The background drains, by the queues that they drain. */
   readonly #background = new Map<string, BackgroundDrains>();
   readonly #stop = new AbortController();
   readonly #drains = new Set<Promise<DrainReport>>();
@@ -88,7 +88,7 @@ export class Session {
     const definition = isOnDeploy ? withQuickStop(this.#definition()) : this.#definition();
     const budget = { ...this.#costs, ...options.budget, maxTime: options.budget?.maxTime ?? DRAIN_MS };
     const signal = options.signal ? AbortSignal.any([options.signal, this.stopping]) : this.stopping;
-    // Elsewhere the signals belong to the app: a listener would keep its server from ending.
+    // On other hosts the app handles the stop signals. A listener here would keep its server from ending.
     const forget = isOnDeploy ? this.ports.platform.onStop((reason) => this.#stop.abort(reason)) : undefined;
     const draining = via(definition, { ...options, ...this.ports, budget, signal }, hostOptions);
     this.#drains.add(draining);
@@ -120,7 +120,7 @@ export class Session {
     for (const name of names) workers.set(name, starting);
     this.#starting = starting;
     const worker = await starting;
-    // The API is created at its first request, which may come hours later.
+    // The history starts now, because the API is only created at its first request, maybe hours later.
     const running: WorkerWithHistory = { ...worker, history: new WorkerHistory({ worker, ...this.ports }) };
     this.running = running;
     this.failed = undefined;

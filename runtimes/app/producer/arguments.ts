@@ -60,7 +60,7 @@ export function changeAll<Job>(jobs: readonly Job[], queue: QueueRef, change: Ch
   return Array.isArray(jobs) ? jobs.map((job) => change(job, queue)) : jobs;
 }
 
-/** Copies a group's options. Its last job gets the app's definition of its queue. */
+/** Copies a group's options. Its `whenDone` job gets the app's definition of its queue. */
 export function copyGroup(
   given: GroupOptions | undefined,
   declared: Declared,
@@ -72,7 +72,7 @@ export function copyGroup(
   return { ...group, whenDone: { ...last, job: copyLast(last.job, last.queue) } };
 }
 
-/** Gives the app's definitions to the field `queue`, which holds one queue or a list. */
+/** Replaces the queue or queues in the field `queue` with the app's own definitions of them. */
 export function withDeclared<Options>(options: Options, declared: Declared): Options {
   if (!isPlain(options) || options.queue === undefined) return options;
   const { queue } = options;

@@ -181,7 +181,7 @@ export class Calls {
   }
 }
 
-/** True if a change may have arrived in spite of this error, or a part of it. */
+/** True if the broker may have stored the change, or a part of it, despite this error. */
 function mayHaveChanged(error: unknown): boolean {
   if (error instanceof QueueAbsentError) return false;
   return error instanceof EnqueueError || error instanceof BrokerError || error instanceof IdTakenError;

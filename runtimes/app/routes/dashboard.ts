@@ -53,10 +53,11 @@ export function dashboardRoute<Own extends Host>(
   const { authorize } = given;
   const notFound = () =>
     refusal(404, "not-found", `There is nothing at this path. The basePath is ${basePath}`);
-  /** The APIs by whether the app's token is too short. On Workers, that depends on the request. */
+  /** The APIs, by whether the token is too short for production. On Workers, that can differ by request. */
   const apis = new Map<boolean, { readonly tokens: Tokens; readonly api: RouteHandler }>();
   const apiFor = (isShort: boolean) => {
-    // With `authorize`, this route adds the token. It also signs streams, so a lasting one is preferred.
+    // With `authorize`, this route adds the token itself. A random one is the last choice, because the stream
+    // tokens that it signs would fail on another instance.
     const lasting = isShort ? undefined : token || apiToken(host.env);
     const tokens = authorize
       ? { token: lasting ?? crypto.randomUUID(), readToken: crypto.randomUUID() }
@@ -99,7 +100,7 @@ export function dashboardRoute<Own extends Host>(
       isPage ? withLinksFrom(pathname, path, await served.text()) : served.body,
       served,
     );
-    // Shared caches keep responses to requests with a cookie, unlike those with a token.
+    // Otherwise a shared cache could show one user's response to others, since a cookie does not stop it.
     if (!response.headers.has("Cache-Control")) response.headers.set("Cache-Control", "no-store");
     return response;
   });
