@@ -33,7 +33,7 @@ export function assertHostKeepsJobs(spec: BrokerSpec): void {
 }
 
 /**
- * Call before opening the file that nobody has named. It is only for development.
+ * Call before opening the default SQLite file, which is only for development.
  *
  * @throws {InvalidOptionError} at any sign that the jobs belong elsewhere. The message shows no URL or login.
  */
