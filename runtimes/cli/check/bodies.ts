@@ -1,5 +1,5 @@
 /**
- * Holds the bodies of waiting jobs and of schedules against a worker's schemas.
+ * Checks the bodies of waiting jobs and of schedules against a worker's schemas.
  *
  * @module
  */
@@ -10,7 +10,10 @@ import type { QueueRef } from "../../../src/define/enqueue_options.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { managing } from "../../../src/schedules/managing.ts";
 
-/** A deploy releases running jobs, so they count too. In this order, a job that keeps waiting is not missed. */
+/**
+ * Running jobs count too, because a deploy releases them. In another order, the check could miss a job that
+ * is retried or comes due between two reads.
+ */
 const STATES: readonly JobState[] = ["held", "delayed", "ready"];
 
 export interface NamedBody {
@@ -23,7 +26,7 @@ export interface StoredBodies {
   readonly name: string;
   /** Leaves out the runs that have begun, because their replay checks their bodies. */
   jobs(state: JobState): Promise<NamedBody[]>;
-  /** Returns the final jobs of this queue's open groups, as far as they go to one of these queues. */
+  /** Returns the final jobs of this queue's open groups that go to one of the `targets`. */
   finalJobs(targets: readonly string[]): Promise<(NamedBody & { readonly queue: string })[]>;
   /** Returns the schedules that were set at run time, and the number of those whose bodies are unknown. */
   schedules(): Promise<{ readonly read: NamedBody[]; readonly unread: number }>;
@@ -63,7 +66,7 @@ export async function checkBodies(
     .filter(({ name, schema }) => schema !== undefined && isChosen(name));
   if (queues.length === 0) return report;
 
-  // These go first, because a final job becomes a ready one when its group ends.
+  // Read these first. Otherwise the check misses a final job that becomes ready between the reads.
   const finalJobs = [];
   for (const one of stored) finalJobs.push(await one.finalJobs(queues.map(({ name }) => name)));
   const finalJobsOf = Map.groupBy(finalJobs.flat(), ({ queue }) => queue);
@@ -88,7 +91,7 @@ export async function checkBodies(
   return report;
 }
 
-/** Several bodies can have one id. It then keeps the first fault. */
+/** Records each body's fault by its id. If several bodies have one id, the first fault stays. */
 async function judge(queue: QueueRef, bodies: readonly NamedBody[], verdicts: Verdicts): Promise<void> {
   for (const { id, body } of bodies)
     verdicts.set(id, verdicts.get(id) ?? (await readBody(queue, body)).fault);
@@ -99,7 +102,7 @@ async function judgeDeclared(queue: QueueRef, { schedules }: WorkerDefinition): 
   const verdicts: Verdicts = new Map();
   for (const { name, body } of schedules ? managing(schedules).declaredFor(queue.name) : []) {
     try {
-      // A stored schedule goes on although JSON empties a part of its body.
+      // A loss in JSON is no fault here, because the stored schedule keeps running despite it.
       await judge(queue, [{ id: name, body: encodeBody(queue.codec, body, () => {}) }], verdicts);
     } catch (error) {
       verdicts.set(name, malformed(error));

@@ -1,5 +1,5 @@
 /**
- * Reads the bodies that `check` holds against schemas, through a broker or the HTTP API. Writes nothing.
+ * Reads the bodies for `check`, through a broker or the HTTP API. Writes nothing.
  *
  * @module
  */

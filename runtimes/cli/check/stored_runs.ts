@@ -52,7 +52,7 @@ export async function queuesOfApi(api: Api): Promise<CheckedQueue[]> {
       const hasStepsOf = async (id: string): Promise<"job.step" | undefined> => {
         const { steps = {}, waitingFor, children, run } = (await queue.job(id, false)) ?? {};
         const hasWork = Object.keys(steps).length > 0 || (waitingFor ?? children) !== undefined;
-        // A run may have begun since the list was read.
+        // If the job has begun a run since it was listed, its steps are not those of `job.step`.
         return hasWork && run === undefined ? "job.step" : undefined;
       };
       // A list does not show a job's steps, so each plain job costs a request.

@@ -38,7 +38,7 @@ import {
 /** The exit code if workers still hold jobs. */
 const WORK_LEFT = 3;
 const PEEK_TIMEOUT_MS = 20_000;
-/** The most jobs that travel together. */
+/** The most jobs that are moved in one batch. */
 const BATCH_SIZE = 1_000;
 /** The same through a Worker, which has 10 ms of CPU time for a request on the free plan. */
 const WORKER_BATCH_SIZE = 100;
@@ -94,7 +94,7 @@ TO_EDDY_TOKEN.`,
         try {
           sources.push({ definition: queue, queue: await openToMove("from", from, queue, definition) });
         } catch (error) {
-          // A queue of the worker may be unused so far.
+          // A declared queue that was never used does not exist yet, and has nothing to move.
           if (!(error instanceof QueueAbsentError) || named.length > 0) {
             await refuseAbsent(error, from, queue.name, known !== undefined);
           }
@@ -147,7 +147,7 @@ async function openToMove(
   return movable(broker, await openQueue(broker, definition, worker, side === "to", timeoutMs), side);
 }
 
-/** Opens all queues of a broker. Returns only the named ones if the credentials reach no further. */
+/** Opens all queues of a broker. Returns only the named ones if the credentials allow no others. */
 async function visibleQueues(broker: Broker, named: readonly Source[]): Promise<MovableQueue[]> {
   try {
     const names = await listQueues(broker);

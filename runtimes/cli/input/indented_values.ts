@@ -26,7 +26,7 @@ interface OpenValue {
   last: Part;
   depth: number;
   size: number;
-  /** Ends where the value has become too large. */
+  /** The value's lines. No more are added once it is too large. */
   readonly parts: Part[];
 }
 
@@ -70,7 +70,10 @@ function partOf({ number, end, bytes }: Line): Part {
   return { number, end, indent: from, text: decoder.decode(bytes.subarray(from, to)) };
 }
 
-/** In valid JSON, a line break has punctuation beside it. The indent keeps a value with a typo together. */
+/**
+ * True if a line continues the open value. Valid JSON has punctuation beside each line break, and an indented
+ * line counts too, so that a missing comma does not split the value.
+ */
 function continues({ first, last }: OpenValue, { text, indent }: Part): boolean {
   return "[{,:".includes(last.text.at(-1)!) || "]},:".includes(text[0]!) || indent > first.indent;
 }
@@ -82,7 +85,7 @@ function linesOfValue({ first, last, depth, size, parts }: OpenValue, maxBytes: 
   if (depth > 0)
     return parts.map(({ number, end, indent, text }) => ({ number, end, bytes: indented(indent, text) }));
   const text = parts.map((part) => part.text).join("\n");
-  // Without its line break, the typo `1 2` would be the valid number 12.
+  // Invalid JSON keeps its line breaks. Otherwise `1` and `2` on two lines would become the number 12.
   return [{ ...whole, bytes: indented(first.indent, isJson(text) ? text.replaceAll("\n", "") : text) }];
 }
 

@@ -1,6 +1,6 @@
 /**
- * Cuts a JSON array into its elements. It stays bytes, which lie outside the heap, and only one element at a
- * time is parsed.
+ * Cuts a JSON array into its elements. The array stays in a buffer outside the heap, and only one element at
+ * a time is parsed.
  *
  * @module
  */
@@ -43,7 +43,7 @@ export async function* linesOfArray(input: Buffer, maxBytes: number): AsyncGener
   let number = 0;
   for (const { to, text } of elementsOf(input, maxBytes)) {
     number += 1;
-    // A valid string holds no line break.
+    // Removing line breaks changes no value, because a valid JSON string contains none.
     lines.push({
       number,
       end: to,

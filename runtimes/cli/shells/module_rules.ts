@@ -17,7 +17,7 @@ interface Program {
   unshiftContainer(list: "body", statement: object): void;
 }
 
-/** Compiled files find {@linkcode inTurn} under this name. They may have given `require` another meaning. */
+/** The global that holds {@linkcode inTurn}. Compiled files cannot use `require`, which they may redefine. */
 const GLOBAL_NAME = "eddy.importInTurn";
 
 const turn = new AsyncLocalStorage<{ isOver: boolean }>();

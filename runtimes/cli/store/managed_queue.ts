@@ -32,7 +32,7 @@ export type ScheduleAction = "pause" | "resume" | "trigger" | "remove";
 /** The most jobs or schedules that the HTTP API lists at once. */
 export const MAX_LISTED = 1_000;
 
-/** One request waits so long for a result, in milliseconds. */
+/** How long one request waits for a result, in milliseconds. */
 const RESULT_MS = 20_000;
 
 /** Each id costs a Worker one or two of its 50 requests. */

@@ -42,7 +42,7 @@ export function ownApi(options: OwnApiOptions): CallApi {
   const registry = new CommandQueues(options);
   const producer = new Producer({ broker, platform });
   const app = new Hono()
-    // A response would leave out ids and the broker's reasons, since it may go to a stranger.
+    // Errors are rethrown. The server's handler would hide ids and the broker's reasons from the user.
     .onError((error) => {
       if (!(error instanceof Refusal)) throw error;
       throw new ApiError(error.message, error.status, { code: error.code, ...error.data });
@@ -83,7 +83,7 @@ class CommandQueues extends QueueRegistry {
     return false;
   }
 
-  /** With a history, troubled runs would be counted only if it has recorded one. */
+  /** Otherwise the command would skip counting troubled runs if the history has recorded none. */
   override get showsHistory(): boolean {
     return false;
   }

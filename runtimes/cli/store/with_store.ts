@@ -41,7 +41,7 @@ export interface ListedQueue {
 interface WantedQueues {
   /** The queues on the command line. Empty for all. */
   readonly names: readonly string[];
-  /** The fate of a missing queue. `listDeclared` refuses it without a worker, as its name may be misspelt. */
+  /** How to treat a missing queue. Without a worker, `listDeclared` refuses it as a possible typo. */
   readonly ifAbsent: "create" | "refuse" | "list" | "listDeclared";
 }
 
