@@ -39,7 +39,7 @@ const UNUSABLE_TOKEN =
   "The token that callers must send is not printable ASCII without spaces. Set EDDY_TOKEN, or the variable " +
   `that you use instead. ${WHERE_TO_SET}`;
 
-/** The routes that only bring work to the queue in their path. */
+/** The routes that add work only to the queue in their path. */
 const ONE_QUEUE = /^\/v1\/queues\/([^/]+)\/(?:jobs|batch|jobs\/[^/]+\/(?:signals|messages)\/[^/]+)$/;
 
 /** Returns a Worker's `fetch` that serves the HTTP app. Does no I/O. */
@@ -54,7 +54,7 @@ export function httpApi(
   const serve = async (request: Request, platform: Platform): Promise<Response> => {
     const isHealth = isHealthCheck(request);
     if (!isHealth && !isToken(token)) return notConfigured(UNUSABLE_TOKEN, log);
-    // `/health` needs no token, so it also answers if they cannot be used.
+    // `/health` needs no token, so it must respond even if the configured tokens are invalid.
     const tokens = isHealth ? { token: platform.randomId() } : { token, ...(readToken && { readToken }) };
     const withApp = async (broker: Broker) => {
       const appOptions = {
@@ -85,18 +85,18 @@ export function httpApi(
     const response = isHealthCheck(request)
       ? healthCache.respond(platform, () => serve(new Request(request.url), platform))
       : serve(request, platform);
-    // If the caller hangs up, the runtime must still let running jobs be settled.
+    // Otherwise a caller who hangs up would end the invocation before its running jobs are settled.
     platform.keepAlive(response.finally(() => invocations.addSchedules(platform, changed)));
     return await response;
   };
 }
 
 function isHealthCheck(request: Request): boolean {
-  // The router decodes paths. Their other spellings must not get past the cache.
+  // Compares the decoded path, as the router does. Otherwise `/%68ealth` would get past the cache.
   return ["GET", "HEAD"].includes(request.method) && routedPath(request) === "/health";
 }
 
-/** A request that failed half-way may have enqueued its first lines, and a batch its jobs with free ids. */
+/** A request that failed may have enqueued its first lines, or the jobs of a batch whose ids were free. */
 function mayHaveChanged({ method, url }: Request, { ok, status }: Response): boolean {
   const isPartial = status === 413 || status >= 500 || (status === 409 && url.endsWith("/batch"));
   return method === "POST" && (ok || isPartial);

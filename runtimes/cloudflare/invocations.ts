@@ -63,7 +63,7 @@ export class Invocations {
     try {
       return await closeAfter(broker, platform, () => work(broker));
     } finally {
-      // The wrapper of `fetch` sees no sockets, and may be turned off.
+      // Otherwise the count misses the broker's requests if they use a socket, or `patchFetch` is off.
       count.made = Math.max(count.made, others + broker.requests);
     }
   }
@@ -93,7 +93,7 @@ export class Invocations {
       await this.withBroker(platform, async (broker) => {
         const context = { broker, platform, log: this.log };
         const scheduled = queues.filter(({ handler }) => schedules.queues.includes(handler.queue.name));
-        // Isolates that live for one invocation must not all begin with the same queues.
+        // Start at a random queue. Otherwise isolates that run out of requests never reach the last ones.
         scheduled.push(...scheduled.splice(0, Math.floor(platform.random() * scheduled.length)));
         const outlooks = await survey({ ...context, schedules }, scheduled);
         for (const [index, { handler, options }] of scheduled.entries()) {

@@ -1,10 +1,10 @@
 /**
  * Runs the drains of Redis, NATS or Postgres in a Durable Object.
  *
- * A poke or the alarm starts a round, which drains until no work is near. A poke during a drain makes it
- * claim again, and is also answered by one more drain, so it cannot miss the end. The round then sets the
- * alarm for the next due job. Nothing else is stored: after a crash, the next poke finds everything in the
- * broker.
+ * A poke or the alarm starts a round, which drains until no work is due soon. A poke during a drain makes it
+ * claim again. One more drain follows, in case the poke came too late for the last claim. The round then sets
+ * the alarm for the next due job. Nothing else is stored: after a crash, the next poke finds everything in
+ * the broker.
  *
  * @module
  */
@@ -49,7 +49,7 @@ export interface BrokerDrainsOptions
   readonly onLater?: ((dueInMs: number) => void) | undefined;
 }
 
-/** A round waits in memory for work that is this near, in milliseconds. Each alarm is a billed write. */
+/** A round waits in memory for work that is due within so many milliseconds. An alarm is a billed write. */
 const NEAR_MS = 2_000;
 /**
  * A round asks for an alarm this often, in milliseconds. That keeps the object alive, wakes it after a crash,
@@ -206,7 +206,7 @@ export class BrokerDrains {
     const until = (): number => deadlines.values().next().value ?? deadline();
     const onStart = (poll: PollDrain): void => {
       this.#wake = (named) => poll(until(), named);
-      // Polls of many queues would use up the new requests, and so ask for the next event.
+      // Polls no queue. Polling many would use up the new requests, and ask for yet another event.
       this.events.onGranted = () => poll(until(), []);
       if (this.#isPoked) poll();
     };

@@ -176,9 +176,9 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
       if (mayAddWork(call) && this.#drains?.beginAhead(call.queue)) this.#queues.connection.expectClaim();
       const { awaitedEntries } = this.#queues;
       const answer = await this.#queues.answer(call);
-      // Watches and texts make no job due, so they need not read what is.
+      // These two verbs make no job due, so they skip reading the due times.
       if (call.verb !== "watchJob" && call.verb !== "publish") this.#drains?.touched();
-      // The caller may look for a child, a parent or a group's pending job next, which another object keeps.
+      // Otherwise the caller's next lookup could miss a child, a parent or a group's job in another object.
       if (this.#queues.awaitedEntries !== awaitedEntries) await this.#relay.flushed();
       return answer;
     }
@@ -219,7 +219,7 @@ function makeDrains<Env>(
     async () => {
       const { hasJoined } = queues.connection;
       await ctx.storage.sync();
-      // The answer to an enqueue leaves before its job can block or crash the object.
+      // Lets the enqueue's reply leave first. Otherwise a job that blocks or crashes the object holds it up.
       if (hasJoined) await tick();
     },
     () => drains.touched(),

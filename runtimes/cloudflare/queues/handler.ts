@@ -102,7 +102,8 @@ export function createQueueHandler<Env>(
     const platform = workersPlatform({ ctx, plan, trigger: "queue", limits });
     // Cloudflare delivers retries in later batches, and has chosen the size of this one.
     const budget = { maxWait: 0, maxJobs: Number.MAX_SAFE_INTEGER };
-    // A memo lets batches start larger. It could only hold single jobs back, which costs them an attempt here.
+    // A memo lets a batch handler start with larger calls. For other handlers it could only hold jobs back,
+    // and here that costs them an attempt.
     const memos = queue.options.batchSize > 1 ? batchMemos : new Map<string, string>();
     try {
       const deps = { broker: jobs.broker, platform, log, on, budget };
@@ -155,7 +156,7 @@ async function renewDeadLetters(
       message.ack();
     } catch (error) {
       log("error", `Could not renew a dead letter: ${describeThrown(error)}`, { queue, job: message.id });
-      // Cloudflare's default of three retries fits into the second half.
+      // With this delay, Cloudflare's default of three retries ends before the retention period does.
       message.retry({ delaySeconds: Math.floor(delaySeconds / 4) });
     }
   }

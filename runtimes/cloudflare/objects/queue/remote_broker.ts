@@ -77,7 +77,7 @@ export class DurableObjectBroker implements Broker {
     const { leaseMs, requestTimeoutMs, dedupeWindowMs, rules } = settings;
     const sent = { leaseMs, requestTimeoutMs, dedupeWindowMs };
     const call: CallObject = (verb, args) => {
-      // Any other call could bring back old rules, because the object may open its queue for it.
+      // Only `open` sends the rules. Any call may reopen the queue, and would then bring back old rules.
       const withRules = verb === "open" ? { ...sent, rules } : sent;
       return this.#call({ queue: name, settings: withRules, verb, args });
     };

@@ -51,7 +51,7 @@ const MAX_HANDLES = 100;
 
 const VERBS: ReadonlySet<string> = new Set(OBJECT_VERBS);
 
-/** Begins the ids of the leases that the object's own drains take. */
+/** The prefix of the lease ids of the object's own drains. */
 export const OWN_LEASE = "own.";
 
 export class ObjectQueues {
@@ -125,7 +125,7 @@ export class ObjectQueues {
     }
   }
 
-  /** Counts follow-ups that have not reached their queue as held, so that they show if they pile up. */
+  /** Counts follow-ups that have not reached their queue as held. Otherwise they could pile up unseen. */
   #withOutbox(queue: string, sizes: QueueSizes): QueueSizes {
     if (this.outbox.routes().length === 0) return sizes;
     return { ...sizes, held: sizes.held + this.outbox.count(queue) };
@@ -156,7 +156,7 @@ export class ObjectQueues {
   #dueMs(sql: Statements, now: number, recordsDueMs?: RecordsDueMs): Map<string, number> {
     const due = new Map<string, number>();
     for (const { name, n } of sql.queueNames.all() as { name: string; n: number }[]) {
-      // The drains of the object's last instance have ended with it, so their jobs need not wait.
+      // The last instance's drains ended with it. Otherwise their jobs would wait for their leases to expire.
       for (const { id } of this.#isNew ? sql.heldLists.all(n) : [])
         if (String(id).startsWith(OWN_LEASE)) sql.extendLease.get(now, n, String(id));
       const tables = new Tables(sql, n);

@@ -30,7 +30,7 @@ export function gapAfter(
   { jobs, nextDueMs }: Pick<DrainReport, "jobs" | "nextDueMs">,
   gapMs: number,
 ): number {
-  // A job that is due but was not delivered may stay unavailable for longer.
+  // A due job that was not delivered may stay unavailable. Without a pause, the object would spin.
   if (nextDueMs === null || (nextDueMs === 0 && jobs === 0)) return gapMs;
   return Math.min(gapMs, nextDueMs);
 }
