@@ -60,7 +60,7 @@ export function productionSign(): string | undefined {
   return isLoopbackHost(globals[LISTENS_ON] ?? "localhost") ? undefined : "--http is a public address";
 }
 
-/** Returns a variable that a host sets. Deno does not ask for the permission to read it. */
+/** Returns a variable that a host sets. Undefined if Deno would refuse to read it, or ask first. */
 export function hostVariable(variable: string): string | undefined {
   return (isPermitted({ name: "env", variable }) && process.env[variable]) || undefined;
 }
