@@ -7,11 +7,11 @@
  * @module
  */
 
-/** A backlog may stay as large for this many steps. A step is a claim or a wait: one link of a chain. */
+/** The most steps for which a backlog may fail to shrink. A step is a claim or a wait. */
 const MAX_STEPS = 10_000;
-/** A large backlog may also take so many attempts for each job. A handler has 16 by default. */
+/** A large backlog also gets this many attempts for each job. A handler has 16 by default. */
 const ATTEMPTS_PER_JOB = 20;
-/** A step stands for at most so many attempts. Otherwise work that keeps doubling would use up the memory. */
+/** This many attempts count as a step too. Otherwise work that keeps doubling would use up the memory. */
 const ATTEMPTS_PER_STEP = 20;
 
 export class EndlessWork {
