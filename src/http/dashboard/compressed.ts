@@ -8,7 +8,7 @@ import { compress } from "hono/compress";
 import { Hono } from "hono/tiny";
 import { dashboard as plain } from "./mod.ts";
 
-/** The page itself is small, and `jobs.dashboard()` has to rewrite its links. */
+/** The HTML is not compressed. It is small, and `jobs.dashboard()` has to rewrite its links. */
 export const dashboard: HonoApp = new Hono()
   .on("GET", ["/dashboard/main.js", "/dashboard/style.css", "/openapi.json"], compress())
   .route("/", plain);

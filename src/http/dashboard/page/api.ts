@@ -74,7 +74,7 @@ export type JobWithBody = Job & { readonly body?: string; readonly bodyBase64?: 
 /** Why a job that is due does not start. */
 export type WaitReason = "queuePaused" | "keyPaused" | "limit" | "keyLimit" | "worker";
 
-/** The API lists so many jobs at a time. */
+/** The most jobs that the API lists at once. */
 export const MAX_LISTED = 1_000;
 
 /** `GET /v1/queues/{queue}/{state}`. */
@@ -179,7 +179,7 @@ export async function call<T>(
     error?: string;
     code?: string;
   };
-  // The token would go on replacing the browser's password for that other login.
+  // This 401 is from a login in front of Eddy. The token would keep replacing the browser's password for it.
   if (response.status === 401 && code !== "unauthorized") sessionStorage.removeItem(TOKEN);
   throw new ApiError(response.status, code, error, token !== null, Object(reply));
 }
@@ -270,7 +270,7 @@ export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Re
       } catch (error) {
         if (signal.aborted) return;
         setState((last) => ({ ...(last.path === path ? last : { path }), error: error as ApiError }));
-        // Another token or another path is needed first.
+        // Stop polling. Every request would fail until the person enters a token or chooses a partition.
         if ((error as ApiError).status === 401 || partitionsOf(error as ApiError)) return;
       }
       if (signal.aborted || everyMs === Infinity) return;

@@ -15,13 +15,13 @@ export interface Sample {
   readonly stats: ReadonlyMap<string, QueueStats>;
 }
 
-/** A rate is the count of this time. Scaling up a shorter one would turn one job into 3.9 per minute. */
+/** A rate is the plain count in this window. Scaling up a shorter time would show one job as 3.9 a minute. */
 const WINDOW_MS = 60_000;
 
 /** Adds the counters of a reply to the samples, and forgets those that are too old. */
 export function addSample(samples: readonly Sample[], queues: readonly Queue[], at: number): Sample[] {
   const stats = new Map(queues.flatMap((one) => (one.stats === null ? [] : [[one.queue, one.stats]])));
-  // If the clock was set back, older samples seem to be newer.
+  // Also drops samples from the future, which appear when the clock is set back.
   return [...samples.filter((sample) => sample.at < at && at - sample.at <= WINDOW_MS), { at, stats }];
 }
 
@@ -51,7 +51,7 @@ export function ratesOf(samples: readonly Sample[], queue: string): Rates | unde
   const last = samples.at(-1);
   const to = last?.stats.get(queue);
   if (last === undefined || to === undefined) return undefined;
-  // After a restart the counters begin at 0.
+  // Skips the samples from before a worker's restart, which resets its counters to 0.
   const first = samples.find(({ stats }) => (stats.get(queue)?.claims ?? Infinity) <= to.claims);
   const from = first?.stats.get(queue);
   if (first === last || from === undefined) return undefined;
@@ -79,7 +79,7 @@ function highest(...sources: readonly (Rates | undefined)[]): Rates | undefined 
 
 /** After so long without a job, in milliseconds, the counts of the last whole minute are no rate any more. */
 export const SILENT_MS = 60_000;
-/** A schedule that has been due for less is about to be served. In milliseconds. */
+/** A schedule counts as overdue once it has been due for this long, in milliseconds. */
 export const OVERDUE_MS = 10_000;
 
 type ReportedQueue = Queue & Pick<QueueReport, "idleMs" | "recordOverdueMs">;
@@ -189,12 +189,12 @@ interface Concern {
   readonly state: "dead" | undefined;
 }
 
-/** A queue is worth a word if at least this share of the attempts of some minutes failed, and not few. */
+/** A queue is a concern if this share of its recent attempts failed, unless it had only a few. */
 const FAILING_SHARE = 0.2;
 const FAILING_MINUTES = 10;
 const LEAST_ATTEMPTS = 10;
 
-/** Returns how many attempts failed lately, in the words of the chart. Undefined if they are not too many. */
+/** Returns a text such as `12 errors and 30 done in 10 min`. Undefined if few attempts failed. */
 function failingOf(own: QueueHistory | undefined): string | undefined {
   if (own === undefined) return undefined;
   const done = total(own.done.slice(-FAILING_MINUTES));

@@ -11,7 +11,7 @@ let isBusy = false;
 /** True if the last single click has begun a change or a question. */
 let hasClickActed = false;
 
-// After the first click, a dialog or another button may be under the pointer.
+// Drops the rest of a double click. It would hit a dialog or another button that is now under the pointer.
 document.addEventListener(
   "click",
   (event) => {
@@ -32,7 +32,7 @@ document.addEventListener(
   },
 );
 
-/** Returns false while a change is in flight. Otherwise, the rest of a double click is ignored. */
+/** Returns false while a change is in flight. Also makes the page ignore the rest of a double click. */
 export function acceptClick(): boolean {
   hasClickActed = true;
   return !isBusy;
@@ -56,7 +56,7 @@ export async function whileBusy(change: () => Promise<void>): Promise<void> {
   }
 }
 
-/** A button that has left the page would send the keyboard back to the top. */
+/** Focuses the heading if the focused button has left the page. Otherwise Tab would start at the top. */
 export function keepFocus(): void {
   if (document.activeElement !== document.body) return;
   document.querySelector<HTMLElement>("main h1")?.focus({ preventScroll: true });

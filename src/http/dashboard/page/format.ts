@@ -88,7 +88,7 @@ export function timeOfDay(at: number): string {
   return TIME.format(Math.min(at, LAST_TIME));
 }
 
-/** Control characters but line ends and tabs, and characters that hide or reorder others, but joiners. */
+/** Matches control characters and those that hide or reorder text, except newline, tab and the joiner. */
 const INVISIBLE = /[^\P{Cc}\n\t]|[^\P{Cf}\u200d]/gu;
 
 /** Returns a text with its invisible characters made visible. Otherwise it could pretend to be another. */
@@ -109,12 +109,12 @@ export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** Most errors are of the class Error, so its name says nothing. */
+/** Removes the prefix `Error: `, which most errors have. */
 export function withoutName(error: string): string {
   return error.replace(/^Error: /, "");
 }
 
-/** Returns limits as a sentence without its end. */
+/** Returns limits as a sentence without its full stop. */
 export function rulesText({ running, rate, perKey }: QueueRules): string {
   const parts: string[] = [];
   if (running !== undefined) parts.push(`${counted(running, "job")} at the same time`);

@@ -9,7 +9,7 @@ import { askMany } from "../parts/long_action.tsx";
 import { MAY_BE_PARTITION } from "../parts/partition.tsx";
 import { cursorSteps } from "./steps.ts";
 
-/** It takes more than any page shows, so its question names no number. */
+/** Asks whether to erase a key. The question names no number, because no page shows all that is erased. */
 export function eraseKey(key: string): void {
   askMany(() => ({
     title: `Erase all data of ${firstLine(key, 40)}?`,

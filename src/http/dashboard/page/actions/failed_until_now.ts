@@ -9,7 +9,7 @@ import { call, get, type JobListing, MAX_LISTED, queuePath } from "../api.ts";
 import { queryOf } from "../route.ts";
 import { NOTHING, type Step } from "./steps.ts";
 
-/** Two workers' dead letters can be stored in another order than they died. So the bound reads this many. */
+/** How many dead letters are read to find the latest failure. Workers may store them out of order. */
 const NEWEST = 20;
 
 /**
@@ -27,7 +27,7 @@ export async function failedUntilNow(
   const { jobs: newest } = await get<JobListing>(path + queryOf({ limit: NEWEST, newest: true }), signal);
   if (newest.some(({ ref }) => ref === undefined)) return undefined;
   const diedBy = Math.max(...newest.map(({ diedAt = 0 }) => diedAt));
-  // The count comes second, so it covers all jobs within the bound.
+  // Count after listing. Otherwise the total misses a job that fails between the two requests.
   const { counts } = await get<{ counts: QueueCounts }>(queuePath(queue, "counts"), signal);
   const total = newest.length === 0 ? 0 : counts.failed;
   const taken = new Set<string | undefined>();
@@ -51,7 +51,7 @@ export async function failedUntilNow(
       const jobs = await nextJobs();
       for (const { ref } of jobs) taken.add(ref);
       if (jobs.length > 0) current = stepsFor(jobs);
-      // The person may have pressed Stop during the listing.
+      // Change nothing in this step, because the person may have pressed Stop during the listing.
       return { ...NOTHING, isDone: jobs.length === 0 };
     }
     const tally = await current();

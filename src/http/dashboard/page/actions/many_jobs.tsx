@@ -31,7 +31,7 @@ export function jobSteps(action: JobAction, queue: string, jobs: readonly Chosen
   );
 }
 
-/** RabbitMQ has no refs, and no runs that it could refuse. */
+/** Redrives by id, for RabbitMQ, which has no refs. It has no runs either, so nothing is refused. */
 async function redriveIds(queue: string, ids: readonly string[]): Promise<RefsReply> {
   const { redriven, absent } = await post<Redriven>(queuePath(queue, "redrive"), { ids }).catch(
     (error: ApiError) =>
@@ -114,7 +114,7 @@ export function changeChosen(action: JobAction, queue: string, jobs: readonly Ch
 export function changeFound(action: JobAction, queue: string, state: ClearedState, filter: JobFilter): void {
   askMany(async ({ signal }) => {
     const { jobs, isPartial } = await get<JobListing>(jobsPath(queue, state, filter, MAX_LISTED), signal);
-    // A search for `acme` also finds `acme-eu`.
+    // The question counts the keys, because a search for `acme` also finds `acme-eu`.
     const keys = new Set(jobs.flatMap(({ key }) => key ?? [])).size;
     const mayBeMore = jobs.length === MAX_LISTED || isPartial;
     return planOf(action, {
@@ -128,7 +128,7 @@ export function changeFound(action: JobAction, queue: string, state: ClearedStat
   });
 }
 
-/** Asks about all jobs in a state. Only dead letters stand still, so only they get a number. */
+/** Asks about all jobs in a state. Only dead letters get a number, because other jobs keep moving. */
 export function changeAll(action: JobAction, queue: string, state: ClearedState): void {
   askMany(async ({ signal }) => {
     const bounded =

@@ -45,7 +45,7 @@ export function changeRuns(action: RunAction, filter: RunFilter): void {
       runs.push(...page.runs.filter(({ state }) => ACTS_ON[action].includes(state)));
       cursor = page.cursor;
     } while (cursor !== undefined);
-    // These are sent too, because only the server can say why it refuses them.
+    // Runs that will be refused are not counted. They are still sent, because only the server can say why.
     const others = runs.filter((run) => refuses(action, run)).length;
     const total = runs.length - others;
     const { outcome, effect } = RUN_ACTIONS[action];

@@ -44,7 +44,7 @@ export function redrive(job: Job): Promise<void> {
 export function remove(job: Job, onDeleted: () => void): void {
   const { queue, id, ref, state } = job;
   const step = jobSteps("delete", queue, [job]);
-  // A group's final job has no ref while it waits.
+  // A group's final job has no ref while it waits, so it is cancelled by its id.
   const isRun = async () =>
     ref === undefined
       ? (await post<{ run?: string }>(queuePath(queue, "jobs", id, "cancel"))).run !== undefined
@@ -123,7 +123,7 @@ function Unfinished({ queue, id }: GroupRef): JSX.Element | null {
 
 /** Asks, then enqueues a copy of a done job and opens its page. */
 export function runAgain({ queue, id, enqueuedAt }: Job): void {
-  // With it, a second try after a lost response makes no second copy.
+  // With this id, a second try after a lost response makes no second copy.
   const requestId = newRequestId();
   ask(() => ({
     title: "Run this job again?",
@@ -136,7 +136,7 @@ export function runAgain({ queue, id, enqueuedAt }: Job): void {
     async run() {
       const path = `${queuePath(queue, "jobs", id)}?bodies=true`;
       const job = await call<JobWithBody>("GET", path);
-      // A done job has no ref.
+      // A done job has no ref, so its enqueue time tells it from a newer job with its id.
       if (job.enqueuedAt !== enqueuedAt)
         throw new Error("A newer job has this id now, so nothing was copied.");
       // As bytes, because JSON would round the body's large numbers.

@@ -7,7 +7,7 @@ import { post, type Queue, queuePath } from "../api.ts";
 import { clock, counted } from "../format.ts";
 import { act, ask, type Question } from "../parts/dialog.tsx";
 
-/** The numbers in the question are those of the present. */
+/** Asks whether to pause a queue. The question's numbers stay up to date while it is open. */
 export function pause(given: Queue): void {
   ask((queues) => pauseQuestion(queues.find(({ queue }) => queue === given.queue) ?? given));
 }

@@ -58,13 +58,14 @@ export interface RefsReply {
 
 export type SendRefs = (queue: string, refs: readonly string[], requestId: string) => Promise<RefsReply>;
 
-/** Stop takes effect between two requests, so each gets far fewer refs than the API allows. */
+/** Far fewer than the API allows, because Stop takes effect only between two requests. */
 const REFS_PER_REQUEST = 100;
 
 /**
  * Changes exactly these jobs. Where a job has no ref, its id stands for it.
  *
- * @param order `"lastFirst"` sends the last page first. Deleting a key's first job gives the next a new ref.
+ * @param order `"lastFirst"` sends the last page first. Otherwise deleting a key's first job would make the
+ * ref of its next job stale.
  */
 export function refSteps(
   listed: readonly Listed[],
@@ -80,7 +81,7 @@ export function refSteps(
     if (page[0] === undefined) return { ...NOTHING, isDone: true };
     const { queue } = page[0];
     const reply = await repeatIfLost(() => send(queue, page.map(nameOf), requestId)).catch((error) => {
-      // The server remembers only the replies that it has finished.
+      // The server remembers no failed request. Jobs that this one has changed look stale to a repeat.
       isUnsure ||= !isLost(error);
       throw error;
     });
@@ -124,7 +125,7 @@ async function repeatIfLost<T>(request: () => Promise<T>): Promise<T> {
   return await request();
 }
 
-/** True without a response, and for a proxy's error. Eddy's own errors have a code. */
+/** True if there was no response, or only a proxy's error. Eddy's own errors have a code. */
 function isLost(error: unknown): boolean {
   return error instanceof ApiError && (error.status === 0 || (error.status >= 500 && error.code === ""));
 }

@@ -20,9 +20,9 @@ import { linkToRuns, RUNS_PER_PAGE, readRuns, runsPath } from "../run_list.ts";
 import { JobLine, STATE_NAMES } from "./job_list.tsx";
 import { RunList } from "./run_list.tsx";
 
-/** So many of each group are shown. A link leads to the others. */
+/** How many results of each group are shown. A link leads to the others. */
 const SHOWN = 5;
-/** So many of each group are counted. */
+/** The most results of each group that are counted. */
 const MOST = 50;
 
 interface Found extends JobListing {
@@ -90,7 +90,7 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
   const failing = (blocked.data?.runs ?? []).filter(({ error }) => usersSearchFor(text)({ error }));
   const runs = { tag: tag.data?.runs ?? [], key: key.data?.runs ?? [] };
   const bodyStart = useCanChange();
-  // A new size of a queue starts no new search.
+  // `queues` is no dependency. Otherwise each change of a queue's size would start a new search.
   const search = useMemo(
     () => (_: string, signal: AbortSignal) =>
       Promise.all(queues.map((queue) => findIn(queue, text, bodyStart, signal))),

@@ -25,7 +25,10 @@ import { WAIT_REASONS } from "../wait_reasons.ts";
 
 const LARGE_POLL_MS = 15_000;
 
-/** Returns a run with its calls. A large journal is read apart: after a change, and rarely while it runs. */
+/**
+ * Returns a run with its calls. A large journal has its own request, which is sent after each change, and
+ * rarely while the run is running.
+ */
 function useWhole(job: Job, run: RunDetails): RunDetails {
   const { queue, id, waitingFor } = job;
   const read = useCallback(
@@ -43,7 +46,7 @@ function useWhole(job: Job, run: RunDetails): RunDetails {
 /** Returns the waits for signals and messages. The others have no button, and the journal shows them. */
 function signalWaitsOf({ waitingFor = [] }: Job, { status, calls = [] }: RunDetails): JobWait[] {
   if (status !== "paused") return waitingFor.filter(({ kind }) => kind === "signal");
-  // A paused run stores no waits, but keeps what is sent to it.
+  // A paused run stores no waits, but still accepts signals and messages. Its open calls name them.
   return calls
     .filter(({ kind, state }) => state === "open" && (kind === "signal" || kind === "message"))
     .map(({ name, kind }) => ({

@@ -94,7 +94,7 @@ export function RunsPage({ query, queues }: RunsPageProps): JSX.Element {
   );
 }
 
-/** So many groups are shown at first. */
+/** How many groups are shown at first. */
 const FIRST_GROUPS = 5;
 
 function useStuck(filter: RunFilter, state: (typeof FAILING)[number]) {

@@ -102,7 +102,7 @@ function QueueSchedules({ of, isOnly, search, due }: QueueProps & Filter) {
   const { data, error } = usePolled(path, search ? SEARCH_POLL_MS : POLL_MS, readPage);
   const isFirst = cursors.length === 0;
   const isEmpty = isFirst && data?.schedules.length === 0 && !data.hasMore;
-  // Even an empty list hides the sentence that there are no schedules.
+  // Render no list at all. Even an empty one would hide the sentence that there are no schedules.
   if (error ? error.code === "not-supported" && !isOnly : isEmpty) return null;
   const turnTo = (next: readonly string[]) => {
     setCursors(next);
@@ -142,7 +142,7 @@ function QueueSchedules({ of, isOnly, search, due }: QueueProps & Filter) {
           <button
             type="button"
             disabled={next === undefined}
-            // Until the next page has come, the cursor is that of the last one.
+            // While a page loads, `next` is still the old cursor. A second click would add that page twice.
             onClick={() => next !== undefined && data?.path === path && turnTo([...cursors, next])}
           >
             Next

@@ -35,10 +35,10 @@ export function Body(job: Job): JSX.Element | null {
   );
 }
 
-/** Larger texts stay as they are, in characters. */
+/** The most characters of a body that is indented. */
 const MAX_PRETTY = 100_000;
 
-/** Returns JSON with a line for each field. Leaves other texts, and JSON that this would change. */
+/** Indents JSON. Returns the text unchanged if it is no JSON, or if parsing would change it. */
 function pretty(body: string | undefined): string | undefined {
   if (body === undefined || body.length > MAX_PRETTY) return body;
   try {

@@ -20,7 +20,7 @@ export interface Question {
   /** The button's text, such as `Delete 12 jobs`. */
   readonly verb: string;
   readonly isDangerous?: boolean;
-  /** Does it. Gets the fields of the text. */
+  /** Carries out the action. Gets the values of the form fields in `text`. */
   run(fields: FormData): Promise<Notice>;
 }
 
@@ -41,12 +41,12 @@ export function notify(notice: Notice): void {
   place.notify(notice);
 }
 
-/** Asks a question that one request answers. It follows the queues while it is open. */
+/** Asks about an action that takes one request. The question is redrawn when the queues change. */
 export function ask(asking: (queues: readonly Queue[]) => Question): void {
   openDialog((queues, close) => <Dialog {...asking(queues)} close={close} />);
 }
 
-/** Two taps or key presses within this many milliseconds are one. The second may meet another button. */
+/** Buttons stay disabled for at least so many milliseconds. Otherwise a double tap could hit another one. */
 const SECOND_PRESS_MS = 500;
 
 /** Does something that needs no question, and reports the outcome. */
@@ -80,7 +80,7 @@ export function Questions({ queues }: { readonly queues: readonly Queue[] }): JS
       notify: setNotice,
     };
   }, []);
-  // A link in a dialog, or the browser's Back, leads to another page.
+  // Closes the dialog when a link in it, or the browser's Back, leads to another page.
   useLayoutEffect(() => setOpened(undefined), [useRoute().path.join("/")]);
   useEffect(() => {
     if (notice === "") return;
@@ -112,7 +112,7 @@ function Dialog({ title, text, verb, isDangerous = false, run, close }: DialogPr
         notify(await run(fields).finally(refresh));
         close();
       } catch (failure) {
-        // Escape closes the dialog, but does not stop its request.
+        // If Escape has closed the dialog during the request, its error appears as a notice.
         if (form.current === null) notify(failureText(failure as Error));
         else setError((failure as Error).message);
       }
@@ -144,14 +144,14 @@ interface ModalProps {
 
 export function Modal({ title, children, close }: ModalProps): JSX.Element {
   const element = useRef<HTMLDialogElement>(null);
-  // Before the text can be seen, so that no key is missed.
+  // Opens before the first paint. Otherwise a key that is pressed at once would miss the dialog.
   useLayoutEffect(() => {
     const dialog = element.current;
     const before = document.activeElement;
     dialog?.showModal();
     return () => {
       dialog?.close();
-      // The dialog does this itself, but not if it is removed while it closes.
+      // A dialog restores the focus itself, but not if it is removed while it closes.
       if (before instanceof HTMLElement) before.focus();
       queueMicrotask(keepFocus);
     };

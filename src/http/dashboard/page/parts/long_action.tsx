@@ -72,7 +72,7 @@ function LongAction({ planner, queues, close }: LongActionProps): JSX.Element {
   }, []);
 
   async function carryOut(plan: Plan): Promise<void> {
-    // A repeat names again what is still left.
+    // A repeat keeps only the count. It reports the leftovers anew, so they would be listed twice.
     let sum = tally.isDone ? { ...NOTHING, changed: tally.changed, isUnsure: tally.isUnsure } : tally;
     setTally(sum);
     let hasFailed = false;
@@ -157,7 +157,7 @@ function Progress({ total, tally }: { readonly total: number | undefined; readon
   return <progress aria-label="Progress" max={total} value={total && tried} />;
 }
 
-/** Names all that did not go as confirmed. */
+/** Lists everything that did not go as confirmed. */
 function Leftovers({ plan, tally }: { readonly plan: Plan; readonly tally: Tally }) {
   const { cancelled, refused, stale, isUnsure, isIncomplete } = tally;
   return (

@@ -102,7 +102,7 @@ function messageOf(json: string, id: string): string {
 function askToSend({ queue, id }: JobRef, wait: JobWait, isPaused: boolean): void {
   const { name, isMessage } = wait;
   const noun = nounOf(wait);
-  // With it, a second click after a lost response adds no second message.
+  // With this id, a second click after a lost response adds no second message.
   const messageId = newRequestId();
   ask(() => ({
     title: `Send the ${noun} “${visible(name)}”?`,
