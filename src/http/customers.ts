@@ -9,7 +9,7 @@ import { forCustomer } from "../job/customers.ts";
 import { withoutFinalSlashes } from "./path.ts";
 import type { QueueRegistry } from "./registry.ts";
 
-/** The key of `/for/KEY`, once that is removed from the request's path. A caller could forge a header. */
+/** The key of `/for/KEY`, once that is removed from the path. It is no header, which a caller could forge. */
 export const customerOfRequest: WeakMap<Request, string> = new WeakMap();
 
 /** The paths that may follow `/for/KEY`. Others would seem to cover that key, but cover all customers. */

@@ -5,7 +5,7 @@
  */
 import { getPath } from "hono/utils/url";
 
-/** Returns the decoded path. Otherwise Hono 4 would serve `/v1/drain/`, and Hono 5 would not. */
+/** Returns the decoded path without final slashes. Otherwise only Hono 4, not 5, would serve `/v1/drain/`. */
 export function routedPath(request: Request): string {
   return withoutFinalSlashes(getPath(request));
 }

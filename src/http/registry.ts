@@ -84,7 +84,7 @@ export class QueueRegistry {
   async undeclared(): Promise<QueueSearch> {
     const { last } = this.#searches;
     if (last !== undefined && this.#platform.now() < last.expiresAt) return last;
-    // A queue may have been deleted, and created again.
+    // Open these again, in case a queue was deleted and created anew since the last search.
     for (const name of last?.names ?? []) this.#opened.delete(name);
     const searching = this.#searching ?? searchQueues(this.app, last?.names);
     if (!this.#isShortLived) this.#searching = searching;
@@ -92,7 +92,7 @@ export class QueueRegistry {
     return this.#searches.last;
   }
 
-  /** False if the app only counts those queues. A Worker's tokens give no access to another app's jobs. */
+  /** False if undeclared queues are only counted. A Worker's tokens give no access to another app's jobs. */
   get servesUndeclared(): boolean {
     return !this.#isShortLived;
   }
@@ -101,7 +101,7 @@ export class QueueRegistry {
     return this.servesUndeclared ? (await this.undeclared()).names : [];
   }
 
-  /** Notes that a queue was changed, so that its next sizes are not old. */
+  /** Call after a change of a queue. Otherwise its next sizes could be a minute old. */
   changed(name: string): void {
     const { last } = this.#searches;
     if (last?.names.includes(name)) this.#searches.last = { ...last, readings: new Map() };
@@ -198,7 +198,7 @@ export class QueueRegistry {
     return reading;
   }
 
-  /** A queue that has had a job lately has a worker, and costs no further request. */
+  /** Adds the schedules that nobody handles. Skips that request if a recent job shows that a worker runs. */
   async #readWithSchedules(definition: QueueDefinition): Promise<QueueReading> {
     const reading = await this.#read(definition);
     if (!isIdle(reading) || this.#platform.wallNow() - (reading.lastAt ?? 0) < LATE_MS) return reading;
@@ -213,7 +213,7 @@ export class QueueRegistry {
     return await readQueue(this.broker, queue);
   }
 
-  /** True if the worker's first or last queue can be opened now. Either may be damaged itself. */
+  /** True if the worker's first or last queue can be opened now. Tries two, because one may be damaged. */
   async isBrokerUp(): Promise<boolean> {
     const opening = this.names
       .filter((_, index, all) => index === 0 || index === all.length - 1)

@@ -310,7 +310,10 @@ export async function* chunksOf(request: Request): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** Call for an empty body. If a framework has taken its options, a route would act on all jobs. */
+/**
+ * Refuses an empty body that was not empty when sent. If a framework has consumed the options, a route would
+ * act on all jobs.
+ */
 function assertNoneSent({ headers }: Request): void {
   // A request without a body can be chunked too, but it has no type.
   const isChunked = headers.has("transfer-encoding") && headers.has("content-type");

@@ -102,7 +102,7 @@ function stateOf(state: string): string {
   return state === "running" ? "held" : state === "failed" ? "dead" : state;
 }
 
-/** Returns the fields of a request. One that is undefined by mistake would select more, or pause for ever. */
+/** Returns a request's fields. Refuses an undefined one, which would select more jobs or pause for ever. */
 function exact(filter: object): object {
   const fields = Object.entries(filter).map(([name, value]) => {
     if (value === undefined) throw new TypeError(`Invalid ${name}: it is undefined`);

@@ -144,7 +144,7 @@ export class WorkerHistory {
     worker.done.then(stop, stop);
   }
 
-  /** Measures the times of jobs from now on. That takes work for each job, so it waits for an app. */
+  /** Measures the times of jobs from now on. That costs work for each job, so only an HTTP app starts it. */
   startTiming(): void {
     if (!this.#isTiming) this.#worker.on(this.#count);
     this.#isTiming = true;
@@ -244,7 +244,7 @@ function newRecord(stats: QueueStats): QueueRecord {
   };
 }
 
-/** A job expires a moment before its ack. Without `before`, the count would fall in between. */
+/** Returns at least `before`. A job counts as expired just before its ack, so the total would dip briefly. */
 function doneOf({ acked, expired }: QueueStats, before: number): number {
   return Math.max(before, acked - expired);
 }

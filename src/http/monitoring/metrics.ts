@@ -212,7 +212,7 @@ function queueMetrics(
       "Time since the job that runs next was enqueued, 0 if none is ready",
       all.map(([queue, { ready, oldestAt }]) => [
         { queue },
-        // The engine's clock may be ahead.
+        // The age would be negative if the broker's clock is ahead.
         ready === 0 ? 0 : seconds(oldestAt && Math.max(0, now - oldestAt)),
       ]),
     ),

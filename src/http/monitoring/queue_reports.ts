@@ -98,14 +98,14 @@ export async function reportQueues(
   const isServed = (queue: string): boolean => registry.servesUndeclared || names.includes(queue);
   const complete: Complete = async (queue, reading) => {
     const isSuspected = suspicionsOf(showsHistory ? reading : { sizes: null }, stats.get(queue));
-    // Opening a queue may take a request.
+    // Return before `registry.target`, which may spend a request on opening the queue.
     if (!withRuns || !isServed(queue) || !TROUBLES.some(isSuspected)) return { queue, ...reading };
     const runs = await troubledRuns(await registry.target(queue), reading.sizes, isSuspected);
     return { queue, ...reading, ...runs };
   };
   const selected = names.filter((_, index) => isSelected(index));
   const own = await readOwn(registry, selected, complete);
-  // The search gets the requests that the worker's queues leave.
+  // Undeclared queues come last, so that they cannot use up the requests for the worker's own.
   const undeclared: Undeclared =
     withUndeclared && own.length === selected.length
       ? await readAllUndeclared(registry, (index) => isSelected(names.length + index), complete)

@@ -1,5 +1,5 @@
 /**
- * Finds out why a job that could run does not. It takes several requests, so only the lookup of one job asks.
+ * Finds out why a due job does not start. That takes several requests, so lists of jobs do not use it.
  *
  * @module
  */
@@ -39,12 +39,12 @@ export async function waitReasonOf(
   if (pauses.includes(job)) return "keyPaused";
   if (isPaced || (await waitsForKeyTurn(queue, job, sizes))) return "keyLimit";
   const { running = Infinity, rate } = sizes.rules ?? {};
-  // Brokers do not show what is left of a rate. It is the reason if a worker is around and has a free slot.
+  // Brokers do not show if a rate is used up. Assume so if a worker was seen lately and has a free slot.
   const isRateUsed = rate !== undefined && platform.wallNow() - lastAt < rate.perMs + MINUTE_MS;
   return sizes.held >= running || (isRateUsed && sizes.held < slots) ? "limit" : "worker";
 }
 
-/** Brokers list the jobs that wait for their key behind the other ready ones. */
+/** True if the job waits for its key's turn. Brokers list such jobs behind the other ready ones. */
 async function waitsForKeyTurn(queue: FullQueue, job: PeekedJob, sizes: QueueSizes): Promise<boolean> {
   const { ready, waiting = 0 } = sizes;
   if (job.state !== "ready" || job.key === undefined || waiting === 0 || ready - waiting > MAX_AHEAD)
@@ -53,7 +53,7 @@ async function waitsForKeyTurn(queue: FullQueue, job: PeekedJob, sizes: QueueSiz
   return !ahead.some((other) => isSame(other, job));
 }
 
-/** A broker delays the next job of a key with a rate until its start. */
+/** True if the job is delayed only by its key's rate. Brokers delay a key's next job until it may start. */
 async function waitsForKeyRate(queue: FullQueue, job: PeekedJob, sizes: QueueSizes | null): Promise<boolean> {
   const rate =
     sizes?.rules?.perKey?.rate ?? (await queue.limitedKeys()).find(({ key }) => key === job.key)?.rate;

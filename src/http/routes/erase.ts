@@ -30,7 +30,7 @@ interface EraseRouteOptions {
 }
 
 export function eraseRoute({ registry, producer, coversUndeclared }: EraseRouteOptions): Hono {
-  /** The registry's list of queues may be a minute old, and so lack the queue of an app's first alert. */
+  /** Bypasses the registry. Its list may be a minute old, and lack the queue of an app's first alert. */
   const open = (): Promise<readonly ControlTarget[]> => {
     const declared = registry.app.definition?.queues ?? [];
     const ofAlerts = declared.flatMap(({ options }) => options.onFailure ?? []);

@@ -98,7 +98,7 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
     routes.post(`${path}/:name/${action}`, async (c) => {
       assertNoParameters(c);
       const [queue, name] = [c.req.param("queue"), idFromSegment(c.req.param("name"))];
-      // It enqueues a job.
+      // A trigger enqueues a job, so it is refused for a queue that the worker does not declare.
       if (action === "trigger") registry.define(queue);
       const done = await (await open(queue))[action](name);
       if (done === false || done === undefined)

@@ -21,7 +21,7 @@ import {
 } from "../request.ts";
 import { idOf } from "./jobs.ts";
 
-/** The partition that `partitions.ts` has sent a request to. A caller could forge a header. */
+/** The partition that `partitions.ts` has sent a request to. It is no header, which a caller could forge. */
 export const partitionOf: WeakMap<Request, string> = new WeakMap();
 
 export const STREAM_PARAMETERS = options({
@@ -38,7 +38,7 @@ export function streamRoute(ports: Omit<StreamOptions, "secret">, signer: () => 
     return streamResponse({ ...signer(), ...ports, partition: partitionOf.get(request) }, request);
   };
   routes.get("/stream", (c) => {
-    // A request without any parameter lacks its token, and gets 401.
+    // Without any parameter, skip this check, so that the missing token gets 401 instead of 400.
     if (c.req.url.includes("?")) parametersOf(c, STREAM_PARAMETERS);
     return respond(c.req.raw);
   });
