@@ -10,6 +10,7 @@ import type { Finding } from "../../src/diagnostics.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import { createInvocationApp, type SharedByInvocations } from "../../src/http/app.ts";
 import { isToken } from "../../src/http/auth.ts";
+import { mayHaveChanged } from "../../src/http/changes.ts";
 import { routedPath } from "../../src/http/path.ts";
 import { DrainLock } from "../../src/http/routes/drain.ts";
 import type { LogSink } from "../../src/log.ts";
@@ -67,7 +68,7 @@ export function httpApi(
       };
       let isReady = false;
       const response = await createInvocationApp(appOptions, shared, () => (isReady = true)).fetch(request);
-      if (mayHaveChanged(request, response))
+      if (await mayHaveChanged(request, response))
         changed(ONE_QUEUE.exec(routedPath(request))?.[1]?.replace(/%3a/gi, ":"), isReady);
       return response;
     };
@@ -94,12 +95,6 @@ export function httpApi(
 function isHealthCheck(request: Request): boolean {
   // Compares the decoded path, as the router does. Otherwise `/%68ealth` would get past the cache.
   return ["GET", "HEAD"].includes(request.method) && routedPath(request) === "/health";
-}
-
-/** A request that failed may have enqueued its first lines, or the jobs of a batch whose ids were free. */
-function mayHaveChanged({ method, url }: Request, { ok, status }: Response): boolean {
-  const isPartial = status === 413 || status >= 500 || (status === 409 && url.endsWith("/batch"));
-  return method === "POST" && (ok || isPartial);
 }
 
 /** Logs what is missing, and returns it. It contains no values. */

@@ -431,6 +431,34 @@ test("drains whose budget is too small to see all queues come once a minute", as
   expect(host.woken).toEqual([60, 120, 180]);
 });
 
+test("an enqueue over HTTP that fails after its job is stored asks for a drain", async () => {
+  let broker: FaultyBroker | undefined;
+  const fault = ({ verb }) => (verb === "enqueue" ? "replyLost" : undefined);
+  const { host, starts } = setUp({
+    app: ({ clock }) => ({
+      broker: () => (broker ??= Object.assign(new FaultyBroker({ platform: clock }), { fault })),
+    }),
+  });
+  const request = new Request("http://localhost/v1/queues/tasks/jobs", {
+    method: "POST",
+    headers: { authorization: "Bearer secret", "content-type": "application/json" },
+    body: "0",
+  });
+  const response = await host.request((jobs) => jobs.dashboard({ token: "secret" })(request));
+  expect(response.status).toBe(503);
+  await host.pass(HOUR);
+  expect(starts).toHaveLength(1);
+});
+
+test("a request that a missing setting refuses asks for no drain", async () => {
+  const { host } = setUp();
+  const request = new Request("http://localhost/v1/queues/tasks/jobs", { method: "POST", body: "0" });
+  const response = await host.request((jobs) => jobs.dashboard()(request));
+  expect(response.status).toBe(503);
+  await host.pass(HOUR);
+  expect(host.woken).toEqual([]);
+});
+
 test("a broker that may not know its due times is polled each minute while it has jobs", async () => {
   let broker: FaultyBroker | undefined;
   const { host, starts } = setUp({
