@@ -8,8 +8,8 @@
  * A job that loses that race to another key's job is cancelled. Its record says why, so that a repeat of its
  * request gets the same answer. Until the race is decided, lookups do not see a job with a key.
  *
- * A stored job can start before it is listed. So its message names the jobs that it replaces, and under strict
- * order its worker cancels them too. Otherwise an older job could run last.
+ * A stored job can start before it is listed. So its message names the jobs that it replaces, and under
+ * strict order its worker cancels them too. Otherwise an older job could run last.
  *
  * A note drops dead letters. A redrive lists its job again before the copy, and anyone may repeat both.
  *
