@@ -30,7 +30,6 @@ const UNSTATED: Readonly<Record<string, number>> = {
   "written in an idle hour": 0,
   "read per job, beside 2,000 delayed jobs": 45,
   "written per job, at 23 a minute": 2.5,
-  "written per job, in batches of 16": 0.17,
   "written per job of a schedule": 8,
   "written per order, as a workflow": 34,
   "written per order, at 23 a minute": 25,
@@ -64,6 +63,12 @@ const UNSTATED: Readonly<Record<string, number>> = {
   "read per page of 50 runs, by state": 166,
 };
 
+/** The least and the most of counts that depend on measured times. */
+const RANGES: Readonly<Record<string, readonly [least: number, most: number]>> = {
+  // Each of the four batches writes once more if the loop claims ahead.
+  "written per job, in batches of 16": [11 / 64, 15 / 64],
+};
+
 /** Returns the counts in the page's table of this unit, by name. */
 function statedIn(unit: string): Map<string, number> {
   const table =
@@ -78,8 +83,11 @@ function statedIn(unit: string): Map<string, number> {
 function check(unit: string, figures: Figure[]) {
   const stated = statedIn(unit);
   expect(figures.filter(({ value, most = Infinity }) => value > most)).toEqual([]);
-  const isExpected = ({ name, value }: Figure) =>
-    Math.abs(value - (stated.get(name) ?? UNSTATED[name] ?? Infinity)) <= value * TOLERANCE;
+  const isExpected = ({ name, value }: Figure) => {
+    const range = RANGES[name];
+    if (range) return value >= range[0] && value <= range[1];
+    return Math.abs(value - (stated.get(name) ?? UNSTATED[name] ?? Infinity)) <= value * TOLERANCE;
+  };
   expect(figures.filter((figure) => !isExpected(figure))).toEqual([]);
   expect([...stated.keys()].filter((name) => figures.every((figure) => figure.name !== name))).toEqual([]);
 }
