@@ -92,7 +92,7 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
     expect(await app.attempts(app.mails)).toEqual(Array(COUNT).fill("acme"));
 
     await click(page, "Queues");
-    await click(page, `${2 * COUNT > 200 ? "200+" : 2 * COUNT} retrying`);
+    await click(page, `${(2 * COUNT).toLocaleString("en")} retrying`);
     await sees(page, "Only key");
     expect(await accessibilityFaults(page)).toEqual([]);
     await follow(page, "key=acme");
