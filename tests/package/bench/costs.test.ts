@@ -63,9 +63,9 @@ const UNSTATED: Readonly<Record<string, number>> = {
   "read per page of 50 runs, by state": 166,
 };
 
-/** The least and the most of counts that depend on measured times. */
+/** These counts depend on how long jobs take, so each has a range instead of one value. */
 const RANGES: Readonly<Record<string, readonly [least: number, most: number]>> = {
-  // Each of the four batches writes once more if the loop claims ahead.
+  // The 64 jobs write 11 rows. Each of their four batches adds one if the loop claims ahead.
   "written per job, in batches of 16": [11 / 64, 15 / 64],
 };
 
