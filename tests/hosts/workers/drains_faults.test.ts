@@ -39,9 +39,17 @@ describe.each(["Redis", "NATS"])("on %s", (kind) => {
   test("a lone job takes one request to the object, and writes no row", async () => {
     await using broker = await BROKERS[kind]();
     await using app = await deploy(broker, { vars: ONE_QUEUE });
-    for (const name of ["a", "b", "c"]) await run(app, name).then(() => emptied(app));
-    const events = (await app.workerd.records()).map((record) => record.kind);
-    expect(events.filter((event) => event !== "fetch")).toEqual(Array(3).fill("eddyPoke"));
+    const events = [];
+    for (const [index, name] of ["a", "b", "c"].entries()) {
+      await run(app, name);
+      await emptied(app);
+      // Pokes keep a gap, so the previous job's drain can run this one before its poke is sent.
+      await until("the poke has arrived", async () => {
+        for (const { kind } of await app.workerd.records()) if (kind !== "fetch") events.push(kind);
+        return events.length > index;
+      });
+    }
+    expect(events).toEqual(Array(3).fill("eddyPoke"));
     expect(await app.call("rows")).toBe(0);
   });
 
