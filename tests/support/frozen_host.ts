@@ -12,7 +12,7 @@ import * as bun from "../../runtimes/platform/bun.ts";
 import { type SimulatedOptions, SimulatedPlatform } from "../../runtimes/simulated.ts";
 // Loaded now, because the virtual clock would not wait for them.
 import "../../src/http/app.ts";
-import "../../src/http/dashboard/compressed.ts";
+import "../../src/http/dashboard/mod.ts";
 import type { Platform } from "../../src/platform.ts";
 import type { BudgetOptions } from "../../src/worker/drain/drain.ts";
 
