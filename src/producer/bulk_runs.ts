@@ -118,6 +118,9 @@ async function act(
     if (place !== (placeOf(given.queue.name, job) ?? place))
       throw refusal("it was restarted, or another run has its id. Open it to see which");
     if (isSpared(action, filter, job)) throw refusal(SPARED);
+    // Another caller has redriven it, and the list does not show that yet. Both would count the run.
+    if (entry.state === "failed" && job.state !== "dead" && job.state !== "done")
+      throw refusal("it has changed meanwhile");
     const { listing, run } = readSaved(job.saved);
     const isRunning = job.state === "held" && run !== undefined && mayLag(entry.state);
     const newer =

@@ -17,3 +17,8 @@ test.each(Object.entries(HISTORIES))(
   },
   900_000,
 );
+
+// A seed fixes the calls, but not their timing. So it is played many times.
+test("of two overlapping redrives of a failed run, only one counts it", async () => {
+  expect(await playSeeds("sqlite", Array(36).fill(1253), 12)).toEqual([]);
+}, 120_000);
