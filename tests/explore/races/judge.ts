@@ -99,11 +99,14 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     isDebounced &&
     !isOwn(other.enqueue, job) &&
     !endedAs(other, ["done", "dead"], job.attempts.at(-1)?.begin);
-  /** An id has one result. A newer job replaces one that is done. */
+  /** An id has one result. A newer job replaces one that is done, and so does a dead letter that returns. */
   const mayBeReplaced = (job: Job, by: number) =>
     (isRun || endedAs(job, ["done"], by)) &&
     jobs.some(
-      (next) => next !== job && (!isOlder(next, job) || outlasts(next, job)) && next.enqueue.begin < by,
+      (next) =>
+        next !== job &&
+        next.enqueue.begin < by &&
+        (!isOlder(next, job) || outlasts(next, job) || (isRedriven(by) && endedAs(next, ["dead"], by))),
     );
   /** A restart enqueues the run again. Not promised: a delete that overlaps it takes more than the old result. */
   const isRestarting = (job: Job, call: Call) =>
@@ -289,6 +292,8 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
           remover ||
           startsAfter(job, begin) ||
           mayCancelRun(job) ||
+          // An interrupted cancel by key holds the key's jobs for five minutes.
+          (job.left === "delayed" && of("cancelKey").some(({ error }) => error)) ||
           (!isOfRun && listed.state === "delayed" && endedAs(job, ["sleeps"]) && !job.left),
       ),
     "23: a lookup shows no job that is gone": (job, remover) =>
