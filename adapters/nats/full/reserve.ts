@@ -15,8 +15,8 @@ import { FULL_STORAGE, type StorageLimit, StreamFullError } from "./refusal.ts";
 
 const RESERVED_SHARE = 1 / 8;
 const MAX_RESERVED_BYTES = 2 ** 28;
-/** The share of the reserve that one batch of a worker may take. Other workers and queues need it too. */
-const PART_SHARE = 1 / 8;
+/** The share of the workers' room that one batch may take. Other workers and queues need it too. */
+export const PART_SHARE = 1 / 8;
 /** The first guesses of a server's limit: 512 MB and 8 GB. */
 const ROOMY_LIMITS = [2 ** 29, 2 ** 33];
 /** With this much room, the exact limit does not matter. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { JobState, PeekedJob, RefAction } from "../../../src/broker.ts";
+import type { JobState, PeekedJob, RawBody, RefAction } from "../../../src/broker.ts";
 import { allEnded } from "../../kit/core.ts";
 import { peeked, withRecord } from "../admin/peek.ts";
 import { publishMessage } from "../connection/batched_requests.ts";
@@ -13,6 +13,7 @@ import { readEnvelope } from "../messages/envelope.ts";
 import { type Identity, isSameLocation } from "../messages/identity.ts";
 import { makeReady, readyCopy } from "../messages/ready_copy.ts";
 import type { NatsQueueState } from "../queue_state.ts";
+import type { Provisioning } from "../streams/provisioning.ts";
 import { type DeletedJob, deletePlainDead, freeIdsOfDeleted } from "./deleted_jobs.ts";
 import { isLeftBehind } from "./left_behind.ts";
 import type { Lookup } from "./lookup.ts";
@@ -37,6 +38,7 @@ const STAGES: readonly JobState[] = ["dead", "delayed", "ready", "held"];
 
 interface RefsDeps {
   readonly queue: NatsQueueState;
+  readonly provisioning: Provisioning;
   readonly lookup: Lookup;
   readonly records: JobRecords;
   readonly results: Results;
@@ -83,8 +85,11 @@ export class NatsRefs {
       );
       // All decisions come first. Otherwise a key's next job would get its turn, and with it another ref.
       const jobs = await allEnded(chosen.map((message) => this.#decide(api, action, message)));
-      const results = await (action === "run" ? this.#run(api, jobs) : this.#delete(api, jobs));
-      changed.push(...jobs.flatMap(({ ref }, at) => (results[at] ? ref : [])));
+      const { headroom } = this.#deps.provisioning;
+      for (const part of action === "run" ? await headroom.partsOf(api, jobs, storedByCopy) : [jobs]) {
+        const results = await (action === "run" ? this.#run(api, part) : this.#delete(api, part));
+        changed.push(...part.flatMap(({ ref }, at) => (results[at] ? ref : [])));
+      }
     }
     return changed;
   }
@@ -211,6 +216,10 @@ export class NatsRefs {
     if (!isSameLocation(entry.value.message, location) && isLeftBehind(entry.value, identity))
       await records.discard(api, entry.value, location);
   }
+}
+
+function storedByCopy({ stored }: RefMessage): { payload: RawBody }[] {
+  return [{ payload: stored.data }, { payload: readEnvelope(stored.headers).saved ?? "" }];
 }
 
 /** A producer that died may have left a tracked job without its record. A change then writes that. */

@@ -91,16 +91,36 @@ describe.each(sized(["newest"], ["2.10", "newest"]))("nats-server %s", (version)
     await untilEmpty(jobs, work.name);
   });
 
-  test("retryNow finds tiny retries without their errors", async () => {
+  test.each([
+    { name: "tiny retries without their errors", bytes: 10, count: 300 },
+    { name: "retries whose copies do not all fit beside them", bytes: 4_000 },
+  ])("retryNow runs $name", async ({ bytes, count }) => {
     const work = queue(nats.name()).handle(({ attempt }) => {
       if (attempt === 1) throw new Error(DOWN);
     }, LATER);
     await using jobs = appOf(work);
-    const { length } = await fill(jobs, work, 10, 300);
+    const { length } = await fill(jobs, work, bytes, count);
     await jobs.start();
     await untilCount(jobs, work, "delayed", length);
     expect(await jobs.retryNow(work)).toMatchObject({ changed: length });
     await untilEmpty(jobs, work.name);
+  });
+
+  test.each([
+    ["retryNow", (jobs, work) => jobs.retryNow(work)],
+    ["runNow", (jobs, work) => jobs.runNow(work, "mail")],
+  ])("%s works in a queue that producers have filled since", async (_, wake) => {
+    const attempts = [];
+    const work = queue(nats.name()).handle(({ attempt }) => {
+      if (attempts.push(attempt) === 1) throw new Error(DOWN);
+    }, LATER);
+    await using jobs = appOf(work);
+    await fill(jobs, work, 2_000, 1, { id: "mail" });
+    await jobs.drain();
+    await fill(jobs, work, 500, Infinity, { delay: "2h" });
+    await wake(jobs, work);
+    await jobs.drain();
+    expect(attempts).toEqual([1, 2]);
   });
 
   test("a free retry without its error is still a retry, and a redriven job still cannot expire", async () => {

@@ -126,6 +126,16 @@ describe("the newest server", () => {
     expect((await infoOf(`EDDY_STATE_${name}`)).config.max_bytes).toBe(maxBytes);
     expect((await fill(app, name, kind, 0)).length).toBeGreaterThan(length / 4);
   });
+
+  test.each(["cancel", "delete"])("%s removes a job although the state stream is full", async (method) => {
+    const handler = queue(nats.name()).handle(() => {});
+    const app = appOn(nats.connect(), handler);
+    await app.enqueue(handler, "old", { id: "reminder", delay: "1h" });
+    const { config, state } = await infoOf(`EDDY_STATE_${handler.name}`);
+    await nats.operator.api(`STREAM.UPDATE.${config.name}`, { ...config, max_bytes: state.bytes + 1 });
+    await app[method](handler, "reminder");
+    expect(await app.counts(handler)).toMatchObject({ ready: 0, delayed: 0 });
+  });
 });
 
 describe.each(["2.10", "newest"])("nats-server %s", (version) => {
