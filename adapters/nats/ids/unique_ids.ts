@@ -34,6 +34,8 @@ export const UNIQUE = "unique";
 const MAX_LISTING_MS = 60_000;
 /** A message names at most this many replaced jobs. Several wait only while enqueues overlap. */
 const MAX_REPLACED = 8;
+/** An enqueue that fails for good never lists its jobs, so only this many are remembered. */
+const MAX_UNLISTED = 10_000;
 
 interface ListedJob extends Holder {
   readonly uid: string;
@@ -58,6 +60,8 @@ export class UniqueIds {
   readonly #records: JobRecords;
   readonly #arrivals = new CombinedChanges<ListedJob[]>();
   readonly #keptOut = new WeakMap<ListedJob, Holder>();
+  /** The uids of the jobs with a key that this producer has published, but not listed. */
+  readonly #unlisted = new Set<string>();
 
   constructor(queue: NatsQueueState, records: JobRecords) {
     this.#queue = queue;
@@ -85,7 +89,10 @@ export class UniqueIds {
       let chosen: Job | undefined;
       for (const [at, one] of own.entries()) {
         const record = earlier[at];
-        const isRepeat = listed.some(({ uid }) => uid === one.uid) || (record && isWaiting(record));
+        // A lost reply leaves a job without its record. If the repeat were refused here, that job would run.
+        const mustYield = this.#unlisted.has(one.uid) && holderAmong(waiting, one.job) !== undefined;
+        const isRepeat =
+          listed.some(({ uid }) => uid === one.uid) || (record ? isWaiting(record) : mustYield);
         const rivals = chosen ? [chosen.job] : isRepeat ? [] : waiting;
         const holder = record?.keptOutBy ? { key: record.keptOutBy } : holderAmong(rivals, one.job);
         outlooks.set(one, holder ?? (listed.length === 0 ? "first" : "next"));
@@ -100,6 +107,15 @@ export class UniqueIds {
     return outlooks;
   }
 
+  /** Call before these jobs are published. */
+  expect(jobs: readonly NamedJob[]): void {
+    for (const { job, uid } of jobs) {
+      if (job.unique !== undefined && job.key !== undefined) this.#unlisted.add(uid);
+      if (this.#unlisted.size > MAX_UNLISTED)
+        this.#unlisted.delete(this.#unlisted.values().next().value as string);
+    }
+  }
+
   /** Lists a stored job, and cancels those that it replaces. Returns the job that it has yielded to. */
   async add(api: JetStreamApi, id: string, job: ListedJob): Promise<Holder | undefined> {
     await this.#arrivals.add(
@@ -107,6 +123,7 @@ export class UniqueIds {
       (others = []) => [...others, job],
       async (all) => this.#list(api, id, (await all([])) ?? []),
     );
+    this.#unlisted.delete(job.uid);
     return this.#keptOut.get(job);
   }
 
