@@ -14,7 +14,7 @@ import { ADA, INVALID_BODIES, jsonPost, Project, SLOW_MS } from "./project.ts";
 setDefaultTimeout(SLOW_MS);
 
 const SHARED = ["valibot@1.6.0", "postgres@4.3.0", "typescript@6.0.3", "@types/node@26.6.13"];
-const NODE_SERVER = "@hono/node-server@2.2.0";
+const NODE_SERVER = "@hono/node-server@2.2.1";
 const tsconfig = (options: object, more = {}) =>
   JSON.stringify({ compilerOptions: { strict: true, skipLibCheck: true, ...options }, ...more });
 const ON_NODE = { module: "nodenext", target: "esnext", types: ["node"] };
