@@ -18,8 +18,8 @@ const SAMPLE = [
   ["account", "crons", "follow-up", false],
   ["account", "crons", "result", true],
 ];
-/** The id of a job in a plain queue. Its end leaves a gap that takes the mails' records, but no verdict. */
-const PLAIN = -1;
+/** The room that this message leaves takes the mails' records, but no verdict. */
+const GAP = "x".repeat(2_500);
 
 async function check(way, runnerName, write, hasGap) {
   const { server, fill, cause } = WAYS[way];
@@ -30,23 +30,17 @@ async function check(way, runnerName, write, hasGap) {
   const app = createJobs({ broker: () => nats.connect(), ...options });
   await app.drain();
   for (const n of WRITING) await app.enqueue(mails, { n, text: TEXT });
-  if (hasGap) {
-    await app.enqueue(plain, { n: PLAIN, text: "x".repeat(2_500) });
-    // This job comes back too.
-    const dying = await nats.open(plain.name, {}, { leaseMs: LEASE_MS });
-    expect((await dying.claim({ leaseId: "dies", max: 1, waitMs: 5_000 })).deliveries).toHaveLength(1);
-  }
+  await nats.operator.api("STREAM.CREATE.GAP", { name: "GAP", subjects: ["gap"] });
+  await nats.operator.publish("gap", GAP);
   const makeRoom = await fill(nats);
 
   await using runner = await RUNNERS[runnerName](cell, {
     connect: () => nats.connect(),
     bindings: { EDDY_BROKER: nats.server.url },
   });
+  await eventually(runner.seen, ({ log }) => cause.test(log.join()));
+  if (hasGap) await nats.operator.api("STREAM.PURGE.GAP");
   await Bun.sleep(FULL_MS[runnerName]);
-  await eventually(
-    runner.seen,
-    ({ followed, log }) => followed.includes(PLAIN) === hasGap && cause.test(log.join()),
-  );
   await makeRoom();
   const counts = await eventually(
     async () => [await app.counts(mails), await app.counts(plain)],
@@ -65,4 +59,25 @@ test.concurrent.each(sized(SAMPLE, CASES))(
   "a full %s, %s, a %s, with a gap: %p. Each mail is sent at most twice",
   (way, runner, write, hasGap) => whenFree(() => check(way, runner, write, hasGap)),
   600_000,
+);
+
+test.concurrent.each(sized(["account"], ["account", "server"]))(
+  "a plain job whose worker died runs on a full %s, if its queue has no state",
+  async (way) => {
+    await using nats = await startOwnNats(WAYS[way].server);
+    const cell = { write: "result", name: "mails" };
+    const options = cellApp(cell, nothingSeen());
+    const [, plain] = options.queues;
+    const app = createJobs({ broker: () => nats.connect(), ...options });
+    await app.drain();
+    await app.enqueue(plain, { n: 1 });
+    const dying = await nats.open(plain.name, {}, { leaseMs: LEASE_MS });
+    expect((await dying.claim({ leaseId: "dies", max: 1, waitMs: 5_000 })).deliveries).toHaveLength(1);
+    await WAYS[way].fill(nats);
+    await using runner = await RUNNERS.worker(cell, { connect: () => nats.connect() });
+    expect(await eventually(runner.seen, ({ followed }) => followed.length > 0)).toMatchObject({
+      followed: [1],
+    });
+  },
+  120_000,
 );
