@@ -276,7 +276,10 @@ begin
   end if;
   reply := coalesce(reply, to_json(eddy.state_of(_job, _now))::text);
   if reply is null or _job.state = 'done' then return; end if;
+  -- Each round also sees the jobs that were enqueued or claimed while this call waited for a lock.
+  _all := _all and reply <> '"dead"';
   while _job.id is not null loop
+    if eddy.state_of(_job, _now) = 'held' then reply := '"held"'; end if;
     perform eddy.cancel_jobs(_queue, array[_job], _now, true);
     exit when not _all;
     _job := eddy.lock_job(_queue, _id, '{held,ready,delayed}', _now);

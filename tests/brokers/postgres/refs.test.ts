@@ -97,3 +97,34 @@ test("a ref finds its job with a signal that is still on its way", async () => {
     expect((await within.findRefs(refs, false))[0].signals).toEqual([["paid", "1"]]);
   });
 });
+
+/** Cancels the job "a", which stays locked until `meanwhile` has ended. */
+async function slowCancel(queue, meanwhile) {
+  let cancelled: Promise<unknown> | undefined;
+  await sql.begin(async (tx) => {
+    await tx`select from eddy.jobs where queue = (eddy.queue(${queue.name})).n for update`;
+    cancelled = queue.cancel("a");
+    await someoneWaits();
+    await meanwhile();
+  });
+  return cancelled;
+}
+
+test("a cancel that takes a dead letter spares a job that gets the id meanwhile", async () => {
+  const queue = await opened();
+  await put(queue, "a");
+  await settle(queue, await take(queue), DEAD);
+  expect(await slowCancel(queue, () => put(queue, "a"))).toBe("dead");
+  expect(await queue.sizes()).toMatchObject({ ready: 1, dead: 0 });
+});
+
+test("a cancel says that it has taken a job that began meanwhile", async () => {
+  const queue = await opened();
+  await put(queue, job("a", { delayMs: 3_600_000 }));
+  const start = async () => {
+    await put(queue, "a");
+    expect(ids(await take(queue))).toEqual(["a"]);
+  };
+  expect(await slowCancel(queue, start)).toBe("held");
+  expect(await queue.find("a")).toBeUndefined();
+});
