@@ -68,7 +68,9 @@ export class NatsRefs {
     for await (const page of readRefs(queue, api, refs)) {
       const showing = page.map(async (message) => {
         const record = (await this.#entryOf(api, message))?.value;
-        if (!(await this.#isCurrent(api, message, record))) return [];
+        // Lists still show a job whose move has broken off. Only a change by its ref can finish that move.
+        const isLeaving = isWaking(record, message.identity);
+        if (!isLeaving && !(await this.#isCurrent(api, message, record))) return [];
         const job = withRecord(peeked(queue, message.stored, message.state), record);
         return { ...job, id: message.identity.id, ...(!withBodies && { body: "" }) };
       });
@@ -175,9 +177,7 @@ export class NatsRefs {
       jobs.map(async ({ stored, entry, identity, isPlain }) => {
         if (isPlain) return readyCopy(queue.names, stored);
         // Includes a move that a failed call has left open. Otherwise later jobs would overtake that job.
-        return entry?.value.move === "ready" && isSameLocation(entry.value.message, identity.location)
-          ? records.prepareCopy(api, entry, stored)
-          : undefined;
+        return entry && isWaking(entry.value, identity) ? records.prepareCopy(api, entry, stored) : undefined;
       }),
     );
     // The copies are published together.
@@ -216,6 +216,11 @@ export class NatsRefs {
     if (!isSameLocation(entry.value.message, location) && isLeftBehind(entry.value, identity))
       await records.discard(api, entry.value, location);
   }
+}
+
+/** True if the job is to be ready, and has not left this message yet. */
+function isWaking(record: JobRecord | undefined, { location }: Identity): boolean {
+  return record?.move === "ready" && isSameLocation(record.message, location);
 }
 
 function storedByCopy({ stored }: RefMessage): { payload: RawBody }[] {

@@ -98,6 +98,36 @@ test.each([
   }),
 );
 
+const runByRef = async (queue, refs) => {
+  const found = await queue.findRefs(refs, false);
+  return queue.changeRefs(
+    "run",
+    found.map(({ ref }) => ref),
+  );
+};
+
+describe.each([
+  ["by its ref", runByRef],
+  ["by its id", (queue) => queue.runNow("a")],
+])("a call that runs a job %s, and is cut off at any moment", (_, run) => {
+  test.each(["delayed", "dead"])("can be repeated for a %s job", async (state) => {
+    for (let moment = 0, isCut = true; isCut; moment += 1) {
+      const queue = await nats.open(`cut-${crypto.randomUUID()}`);
+      const refs = await putIn(queue, state, job("a", TRACKED));
+      const cut = Promise.withResolvers();
+      // The connection sends nothing more.
+      const hang = (request) => (request === moment ? new Promise(() => cut.resolve(true)) : undefined);
+      const ended = interrupted(nats, queue.name, (own) => run(own, refs), hang).then(
+        () => false,
+        () => true,
+      );
+      isCut = await Promise.race([cut.promise, ended]);
+      await run(queue, refs);
+      expect([moment, ids(await take(queue))]).toEqual([moment, ["a"]]);
+    }
+  });
+});
+
 test("a delete of a ready job spares it if a worker starts it at any moment", () =>
   atEveryMoment(nats, async (queue) => {
     const refs = await putIn(queue, "ready", job("a", TRACKED));
