@@ -235,6 +235,11 @@ test.each([
     history("reused", [due(1, 1), add(2, 5, 6), find(7, 2)], [dead, waits(2)], dies),
   ],
   [
+    "21: a job stays delayed",
+    history("reused", [due(1, 1), call("cancelKey", 5, 6, {}), call("redrive", 7, 8, 1)], [waits(1)], dies),
+    history("reused", [due(1, 1), call("cancelKey", 5, 9, {}), call("redrive", 7, 8, 1)], [waits(1)], dies),
+  ],
+  [
     "25: the last body",
     history("latest", [due(1, 1), due(2, 3)], [], [ran(2, 5), ran(1, 7)]),
     history("latest", [due(1, 1), due(2, 3)], [], [ran(1, 5), ran(2, 7)]),

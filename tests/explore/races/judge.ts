@@ -231,9 +231,10 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
         left !== "delayed" ||
         enqueue.job.delayMs === HOUR_MS ||
         enqueue.job.ending === "sleeps" ||
-        // Not promised: a job that is enqueued during a cancel by key starts promptly.
+        // Not promised: a job that is enqueued or redriven during a cancel by key starts promptly.
         of("cancelKey").some(
-          ({ error, begin, end }) => error || (enqueue.begin < end && enqueue.end > begin),
+          ({ error, begin, end }) =>
+            error || [enqueue, ...redrives].some((call) => call.begin < end && call.end > begin),
         ),
     ),
     "27: a job starts early or again only if a call has named it": jobs.every((job) =>
