@@ -7,6 +7,7 @@ import { examine } from "../../core/producer/doctor/examine.ts";
 import { NatsCluster } from "../../support/nats_cluster.ts";
 import { jwt, UNLIMITED } from "../../support/nats_jwt.ts";
 import { Operator } from "../../support/nats_tap.ts";
+import { until } from "../../support/until.ts";
 import { appOn } from "./keys/apps.ts";
 
 setDefaultTimeout(120_000);
@@ -26,7 +27,7 @@ const accounts = Object.fromEntries(Object.keys(PLANS).map((plan) => [plan, nkey
 const tokenOf = (plan, user) => jwt(accounts[plan], user, { type: "user", ...UNLIMITED, bearer_token: true });
 
 const stack = new AsyncDisposableStack();
-let url: string;
+let urls: string[];
 beforeAll(async () => {
   const preloaded = Object.entries(accounts).map(([plan, account]) => {
     const limits = { ...UNLIMITED, conn: -1, ...PLANS[plan] };
@@ -40,7 +41,7 @@ beforeAll(async () => {
       ${system.getPublicKey()}: "${jwt(signer, system, { type: "account" })}"
       ${preloaded.join("\n")}
     }`;
-  [url] = stack.adopt(await NatsCluster.start("newest", { config: Array(3).fill(config) }), (one) =>
+  urls = stack.adopt(await NatsCluster.start("newest", { config: Array(3).fill(config) }), (one) =>
     one.stop(),
   ).urls;
 });
@@ -50,8 +51,14 @@ async function accountOf(plan) {
   const user = nkeys.createUser();
   const token = tokenOf(plan, user);
   const credentials = `-----BEGIN NATS USER JWT-----\n${token}\n------END NATS USER JWT------\n\n-----BEGIN USER NKEY SEED-----\n${Buffer.from(user.getSeed())}\n------END USER NKEY SEED------\n`;
-  const operator = await Operator.connect(url, { authenticator: jwtAuthenticator(token) });
-  stack.defer(() => operator.close());
+  // A node loads an account when it first meets it, and meanwhile can say that it has no JetStream.
+  const connecting = urls.map(async (url) => {
+    const operator = await Operator.connect(url, { authenticator: jwtAuthenticator(token) });
+    stack.defer(() => operator.close());
+    await until("the account has JetStream", async () => (await operator.api("INFO")).error === undefined);
+    return operator;
+  });
+  const [[url], [operator]] = [urls, await Promise.all(connecting)];
   return {
     connect: (more = {}) => stack.adopt(new NatsBroker({ url, credentials, ...more }), (one) => one.close()),
     streams: async () =>
