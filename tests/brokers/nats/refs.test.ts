@@ -128,6 +128,18 @@ describe.each([
   });
 });
 
+test("a lookup finds a finished job that is restarted at any moment", () =>
+  atEveryMoment(nats, async (queue) => {
+    const first = job("a", { dedupe: true, saved: "1" });
+    await put(queue, first);
+    await settle(queue, await take(queue), { kind: "ack", keep: { forMs: 600_000, most: 10 } });
+    return {
+      first: (own) => own.find("a"),
+      second: (own) => put(own, { ...first, replacesDone: { doneAt: Number.MAX_SAFE_INTEGER } }),
+      check: async (found) => expect(found?.state).toBeOneOf(["done", "ready"]),
+    };
+  }));
+
 test("a delete of a ready job spares it if a worker starts it at any moment", () =>
   atEveryMoment(nats, async (queue) => {
     const refs = await putIn(queue, "ready", job("a", TRACKED));
