@@ -35,6 +35,7 @@ const isGone = (remover: Remover, by: number) => remover?.end < by;
 const mayBeGone = (remover: Remover, by: number) => remover?.begin < by;
 const isAccepted = ({ enqueue }: Job) => enqueue.answer === "accepted";
 const isOlder = (job: Job, than: Job) => job.enqueue.end < than.enqueue.begin;
+const overlaps = (call: Call, other: Call) => call.begin < other.end && call.end > other.begin;
 const isOwn = (call: Call, job: Job) => call.customer === job.enqueue.customer;
 /** Only the app can redrive by id. */
 const namesKey = ({ verb, isFor }: Call) => (isFor && verb !== "redrive") || verb.endsWith("Key");
@@ -94,10 +95,10 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     if (verb === "delete") return answer === true;
     return verb === "cancel" && !isRun && [...UNFINISHED, "dead"].includes(answer);
   }
-  /** Debounced jobs of different keys have no order, so an older one can end last. */
+  /** Debounced jobs have no order across keys or without strict order, so an older one can end last. */
   const outlasts = (other: Job, job: Job) =>
     isDebounced &&
-    !isOwn(other.enqueue, job) &&
+    (kind === "unordered" || !isOwn(other.enqueue, job)) &&
     !endedAs(other, ["done", "dead"], job.attempts.at(-1)?.begin);
   /** An id has one result. A newer job replaces one that is done, and so does a dead letter that returns. */
   const mayBeReplaced = (job: Job, by: number) =>
@@ -110,8 +111,11 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
     );
   /** A restart enqueues the run again. Not promised: a delete that overlaps it takes more than the old result. */
   const isRestarting = (job: Job, call: Call) =>
-    call.verb.startsWith("delete") &&
-    byRef(job, "restartRef").some(({ begin, end }) => begin < call.end && end > call.begin);
+    byRef(job, "restartRef").some(
+      (restart) =>
+        overlaps(restart, call) &&
+        of("delete", "deleteRef", "deleteKey").some((one) => overlaps(restart, one)),
+    );
   const isReplaced = (job: Job, by: number) =>
     !isDebounced &&
     !isRedriven(by) &&
@@ -144,7 +148,7 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
       (other) =>
         !isOwn(call, other) &&
         other.enqueue.begin < call.end &&
-        (isDebounced || endedAs(other, ["dead"], call.end)),
+        (isDebounced || [job, other].some((one) => endedAs(one, ["dead"], call.end))),
     );
   const mustSee = (call: Call, job: Job) =>
     isAccepted(job) &&
@@ -204,6 +208,8 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
         !isGone(why.get(job), call.begin),
     );
 
+  /** An interrupted cancel by key holds the key's jobs for five minutes. */
+  const mayBeHeldUp = of("cancelKey").some(({ error }) => error);
   const keptOut = of("enqueue").filter(isKeptOut);
   /** Returns the jobs that may have held the id during an enqueue. */
   const holders = (why: Explanation, call: Call) =>
@@ -224,7 +230,7 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
           call.error.startsWith("IdTakenError") &&
           jobs.some((job) => !isOwn(call, job) && job.enqueue.begin < call.end)),
     ),
-    "21: a due job starts": all.every(({ left }) => !left?.startsWith("stalled")),
+    "21: a due job starts": mayBeHeldUp || all.every(({ left }) => !left?.startsWith("stalled")),
     "21: a duplicate adds no job": all.every((job) => jobs.includes(job) || !(job.attempts[0] || job.left)),
     "21: a job stays delayed only if it should": jobs.every(
       ({ left, enqueue }) =>
@@ -233,8 +239,7 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
         enqueue.job.ending === "sleeps" ||
         // Not promised: a job that is enqueued or redriven during a cancel by key starts promptly.
         of("cancelKey").some(
-          ({ error, begin, end }) =>
-            error || [enqueue, ...redrives].some((call) => call.begin < end && call.end > begin),
+          (cancel) => cancel.error || [enqueue, ...redrives].some((call) => overlaps(call, cancel)),
         ),
     ),
     "27: a job starts early or again only if a call has named it": jobs.every((job) =>
@@ -293,8 +298,7 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
           remover ||
           startsAfter(job, begin) ||
           mayCancelRun(job) ||
-          // An interrupted cancel by key holds the key's jobs for five minutes.
-          (job.left === "delayed" && of("cancelKey").some(({ error }) => error)) ||
+          (mayBeHeldUp && ["delayed", "stalled ready"].includes(job.left)) ||
           (!isOfRun && listed.state === "delayed" && endedAs(job, ["sleeps"]) && !job.left),
       ),
     "23: a lookup shows no job that is gone": (job, remover) =>
@@ -333,7 +337,9 @@ function judgeId({ kind, attempts, left, ...history }: History, id: string, isNa
         .filter(reports)
         .every(
           (call) =>
-            takenBy(why, call)[0] || sharesFinished(why, call) || jobs.some((job) => isRestarting(job, call)),
+            takenBy(why, call)[0] ||
+            sharesFinished(why, call) ||
+            (call.verb.startsWith("delete") && jobs.some((job) => isRestarting(job, call))),
         ),
     "26: a call by key has taken the jobs that it counts": (why) =>
       isRun ||
