@@ -140,6 +140,22 @@ test("a lookup finds a finished job that is restarted at any moment", () =>
     };
   }));
 
+test("deleting a result spares that of a job that ends at any moment after its lookup", async () => {
+  const keep = { kind: "ack", keep: { forMs: 600_000, most: 10 } };
+  for (let moment = 1, isInTime = true; isInTime; moment += 1) {
+    const queue = await nats.open(`forget-${crypto.randomUUID()}`, { dedupeWindowMs: 0 });
+    const finish = async (key) => {
+      await put(queue, job("a", { ...TRACKED, key }));
+      await settle(queue, await take(queue), keep);
+    };
+    await finish("north");
+    const meanwhile = async (request) => request === moment && finish("south");
+    const { requests } = await interrupted(nats, queue.name, (own) => own.forget("a"), meanwhile);
+    isInTime = requests > moment;
+    expect([moment, (await queue.find("a"))?.key]).toEqual([moment, isInTime ? "south" : undefined]);
+  }
+});
+
 test("a delete of a ready job spares it if a worker starts it at any moment", () =>
   atEveryMoment(nats, async (queue) => {
     const refs = await putIn(queue, "ready", job("a", TRACKED));
