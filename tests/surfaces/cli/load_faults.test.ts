@@ -31,7 +31,7 @@ test("an import without the file's extension is named on Deno", async () => {
 
 test.each([
   ["node", "ParseError: Unexpected token /worker.ts:2:10"],
-  ["deno", "SyntaxError: Expression expected at file:///worker.ts:2:11"],
+  ["deno", "SyntaxError: Unexpected token at file:///worker.ts:2:11"],
 ] as const)("a syntax error is shown with its place on %s", async (runtime, fault) => {
   const [first] = (await load(runtime, "const a = 1;\nconst b = ;")).split("\n");
   expect(first).toBe(`Could not load worker.ts: ${fault}`);
