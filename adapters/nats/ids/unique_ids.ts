@@ -34,7 +34,7 @@ export const UNIQUE = "unique";
 const MAX_LISTING_MS = 60_000;
 /** A message names at most this many replaced jobs. Several wait only while enqueues overlap. */
 const MAX_REPLACED = 8;
-/** An enqueue that fails for good never lists its jobs, so only this many are remembered. */
+/** A producer remembers at most this many unlisted jobs. Otherwise failed enqueues would leak memory. */
 const MAX_UNLISTED = 10_000;
 
 interface ListedJob extends Holder {
@@ -107,8 +107,8 @@ export class UniqueIds {
     return outlooks;
   }
 
-  /** Call before these jobs are published. */
-  expect(jobs: readonly NamedJob[]): void {
+  /** Call before publishing these jobs, so that a retry of the request can find and cancel them. */
+  rememberUnlisted(jobs: readonly NamedJob[]): void {
     for (const { job, uid } of jobs) {
       if (job.unique !== undefined && job.key !== undefined) this.#unlisted.add(uid);
       if (this.#unlisted.size > MAX_UNLISTED)

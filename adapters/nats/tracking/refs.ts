@@ -68,9 +68,9 @@ export class NatsRefs {
     for await (const page of readRefs(queue, api, refs)) {
       const showing = page.map(async (message) => {
         const record = (await this.#entryOf(api, message))?.value;
-        // Lists still show a job whose move has broken off. Only a change by its ref can finish that move.
-        const isLeaving = isWaking(record, message.identity);
-        if (!isLeaving && !(await this.#isCurrent(api, message, record))) return [];
+        // A failed call can leave a job halfway to ready. If its ref were stale, no retry could finish that.
+        const isHalfway = isBecomingReady(record, message.identity);
+        if (!isHalfway && !(await this.#isCurrent(api, message, record))) return [];
         const job = withRecord(peeked(queue, message.stored, message.state), record);
         return { ...job, id: message.identity.id, ...(!withBodies && { body: "" }) };
       });
@@ -88,7 +88,7 @@ export class NatsRefs {
       // All decisions come first. Otherwise a key's next job would get its turn, and with it another ref.
       const jobs = await allEnded(chosen.map((message) => this.#decide(api, action, message)));
       const { headroom } = this.#deps.provisioning;
-      for (const part of action === "run" ? await headroom.partsOf(api, jobs, storedByCopy) : [jobs]) {
+      for (const part of action === "run" ? await headroom.partsOf(api, jobs, payloadsOfCopy) : [jobs]) {
         const results = await (action === "run" ? this.#run(api, part) : this.#delete(api, part));
         changed.push(...part.flatMap(({ ref }, at) => (results[at] ? ref : [])));
       }
@@ -177,7 +177,9 @@ export class NatsRefs {
       jobs.map(async ({ stored, entry, identity, isPlain }) => {
         if (isPlain) return readyCopy(queue.names, stored);
         // Includes a move that a failed call has left open. Otherwise later jobs would overtake that job.
-        return entry && isWaking(entry.value, identity) ? records.prepareCopy(api, entry, stored) : undefined;
+        return entry && isBecomingReady(entry.value, identity)
+          ? records.prepareCopy(api, entry, stored)
+          : undefined;
       }),
     );
     // The copies are published together.
@@ -218,12 +220,12 @@ export class NatsRefs {
   }
 }
 
-/** True if the job is to be ready, and has not left this message yet. */
-function isWaking(record: JobRecord | undefined, { location }: Identity): boolean {
+/** True if the record says that the job moves to the ready ones, but still points to this message. */
+function isBecomingReady(record: JobRecord | undefined, { location }: Identity): boolean {
   return record?.move === "ready" && isSameLocation(record.message, location);
 }
 
-function storedByCopy({ stored }: RefMessage): { payload: RawBody }[] {
+function payloadsOfCopy({ stored }: RefMessage): { payload: RawBody }[] {
   return [{ payload: stored.data }, { payload: readEnvelope(stored.headers).saved ?? "" }];
 }
 
