@@ -193,8 +193,8 @@ export class MemoryQueue implements BrokerQueue {
     return refs.filter((ref) => this.#store.changeRef(action, ref, now));
   }
 
-  async forget(id: string): Promise<boolean> {
-    return this.#store.forget(id, this.#connection.at().now);
+  async forget(id: string, doneAt: number = Infinity): Promise<boolean> {
+    return this.#store.forget(id, doneAt, this.#connection.at().now);
   }
 
   async runNow(id: string): Promise<JobState | undefined> {

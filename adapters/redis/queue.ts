@@ -341,12 +341,12 @@ export class RedisQueue implements BrokerQueue {
     return changed;
   }
 
-  async forget(id: string): Promise<boolean> {
-    return (await this.#forgetTogether(id)) === 1;
+  async forget(id: string, doneAt: number = Number.MAX_SAFE_INTEGER): Promise<boolean> {
+    return (await this.#forgetTogether([id, String(doneAt)])) === 1;
   }
 
-  readonly #forgetTogether = joinCalls(MAX_STEP_JOBS, async (ids: readonly string[]) =>
-    (await this.#run("forget", FORGET, [...ids])).slice(1),
+  readonly #forgetTogether = joinCalls(MAX_STEP_JOBS, async (jobs: readonly string[][]) =>
+    (await this.#run("forget", FORGET, jobs.flat())).slice(1),
   );
 
   async signal(

@@ -323,13 +323,14 @@ export class SqliteQueue implements BrokerQueue {
     return changed;
   }
 
-  async forget(id: string): Promise<boolean> {
-    const found = await this.#withJob("forget", id, ["done"], (tables, found) => {
+  async forget(id: string, doneAt: number = Infinity): Promise<boolean> {
+    return this.#write("forget", (tables, now) => {
+      const found = findJob(tables, id, ["done"], now);
+      if (found === undefined || Number(found.row.done_at) > doneAt) return false;
       forgetDone(tables, id);
       tables.sql.forgetSeen.run(tables.queue, "job", id);
-      return found;
+      return true;
     });
-    return found !== undefined;
   }
 
   async purge(): Promise<void> {

@@ -50,7 +50,10 @@ export function withVisibleJobs(broker: Broker, queue: BrokerQueue, isVisible: I
         if (!waits || (await changeFound(queue, "run", job))) return job?.state;
       }
     },
-    forget: async (id) => (await find(id, ["done"])) !== undefined && queue.forget(id),
+    async forget(id, doneAt) {
+      const job = await find(id, ["done"]);
+      return job !== undefined && queue.forget(id, doneAt ?? job.doneAt);
+    },
     async signal(id, name, value, ...rest) {
       const job = await queue.find(id);
       if (job === undefined) {

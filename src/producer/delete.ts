@@ -22,10 +22,10 @@ export async function deleteJob(target: FullTarget, id: string): Promise<boolean
       await target.ends?.forget(storedId(id));
       return false;
     }
-    const isDeleted = await deleteFound(target, job);
-    if (job.state === "done") return isDeleted;
+    if (!(await deleteFound(target, job))) continue;
     // A restarted run also has the record of its earlier end.
-    if (isDeleted) return queue.forget(job.id).then(() => true);
+    if (job.state !== "done") await queue.forget(job.id);
+    return true;
   }
 }
 
@@ -33,7 +33,7 @@ export async function deleteJob(target: FullTarget, id: string): Promise<boolean
 export async function deleteFound(target: FullTarget, job: PeekedJob): Promise<boolean> {
   const { queue, ends } = target;
   const isDeleted = await withItsRecords(target, job, () =>
-    job.state === "done" ? queue.forget(job.id) : changeFound(queue, "delete", job),
+    job.state === "done" ? queue.forget(job.id, job.doneAt) : changeFound(queue, "delete", job),
   );
   if (isDeleted && !isRun(job)) await ends?.forget(job.id);
   return isDeleted;

@@ -14,6 +14,7 @@ import { wrapBroker } from "../core/schedules/station.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 import { redisForFile } from "../support/redis_fixture.ts";
+import { until } from "../support/until.ts";
 import { scratch } from "../surfaces/cli/process.ts";
 
 const folder = await scratch();
@@ -83,6 +84,30 @@ describe.each([
       `Cannot enqueue to queue ${mails.name}: a job of another key has the id "inv 1". Nothing was stored. Ids belong to the whole queue, so put the key into the id`,
     );
     expect(await jobs.find(mails, "inv 1")).toMatchObject({ key: "north" });
+  });
+
+  test.each([
+    ["delete", (jobs, mails) => jobs.for("north").delete(mails, "1")],
+    ["erase", (jobs) => jobs.erase({ key: "north" })],
+  ])("a slow %s spares the result of another customer who has taken the id meanwhile", async (_, remove) => {
+    const mails = named().handle((job) => job.body, { keepDone: {} });
+    const hooks = [];
+    const slow = before("forget", connect(), () => hooks.pop()?.());
+    const jobs = appOn(slow, mails);
+    const finish = async (customer) => {
+      await jobs.for(customer).enqueue(mails, customer, { id: "1" });
+      await jobs.drain({ budget: { maxWait: 0 } });
+    };
+    await finish("north");
+    hooks.push(async () => {
+      const { doneAt } = await jobs.find(mails, "1");
+      await jobs.delete(mails, "1");
+      await until("the millisecond of the first result is over", () => Date.now() > doneAt + 1);
+      await finish("south");
+    });
+    await remove(jobs, mails);
+    expect(await jobs.find(mails, "1")).toMatchObject({ state: "done", key: "south" });
+    expect(await jobs.for("south").result(mails, "1")).toBe("south");
   });
 
   test("only the refused job fails, in one call and in calls that share a request", async () => {
@@ -311,10 +336,10 @@ function appOn(broker, ...queues) {
   return jobs;
 }
 
-/** Returns a broker that awaits `hook` before each enqueue. */
-function beforeEnqueues(broker, hook) {
+/** Returns a broker that awaits `hook` before each call of a method. */
+function before(hooked, broker, hook) {
   const around = async (method, call) => {
-    if (method === "enqueue") await hook();
+    if (method === hooked) await hook();
     return call();
   };
   return wrapBroker(broker, (one) => wrapQueue(one, () => ({}), around));
@@ -346,7 +371,7 @@ test("a basic broker gets no key from a customer", async () => {
 
 test("a call that fails after a refusal does not count the refused job as accepted", async () => {
   let enqueues = 0;
-  const broker = beforeEnqueues(inMemory(), () => {
+  const broker = before("enqueue", inMemory(), () => {
     if (++enqueues === 3) throw new BrokerRefusedError("memory", "enqueue", "It is full");
   });
   const mails = named().handle(() => {});
@@ -364,7 +389,7 @@ test("a restart is refused if another key has taken the id meanwhile", async () 
   const jobs = appOn(broker, orders);
   await jobs.for("north").enqueue(orders, null, { id: "7" });
   await jobs.drain();
-  const slow = beforeEnqueues(broker.connect(), async () => {
+  const slow = before("enqueue", broker.connect(), async () => {
     await jobs.delete(orders, "7");
     await jobs.for("south").enqueue(orders, null, { id: "7" });
   });

@@ -14,7 +14,7 @@ const DIGESTS: Readonly<Record<number, string>> = {
   8: "673939a338e4feb41016b32a26a0bc41848a2e397f887c5edbf72c3b0f0fad96",
   9: "4c83e566306b39fcbc0ab83d179ae81658e1c28ad4d167a0af92f53d277ede08",
   10: "bd24138a56aca6389c2f0c17da034105cfb6b1ea6124e6a2273ab4baad20b472",
-  11: "f508c3f7ed21935a327d2679ab2bd4b63babfa7e51ed9982db0838c41131cb76",
+  11: "3f7a529c55f9041a480446c40a4d20ac59b03846217cdff2db461aa8223cd4eb",
 };
 
 test("the SQL does not change without a new version", () => {

@@ -356,6 +356,21 @@ export const commitCases: readonly ConformanceCase[] = [
     },
   },
   {
+    name: "commit: forget spares a job that was done after the one that its caller has seen",
+    needs: ["full"],
+    async run({ queue, other }) {
+      await put(queue, job("a", { dedupe: true }), job("b", { dedupe: true }));
+      await settle(queue, await take(queue), KEEP);
+      const found = (await other.find?.("a"))?.doneAt ?? 0;
+      const listed = (await other.peek?.("done", 5))?.find(({ id }) => id === "b")?.doneAt ?? 0;
+      const forgetBoth = (earlierMs: number) =>
+        Promise.all([other.forget?.("a", found - earlierMs), other.forget?.("b", listed - earlierMs)]);
+      same(await forgetBoth(1), [false, false], "with earlier times");
+      same([await stateOf(queue, "a"), await isTaken(queue, "a")], ["done", true], "the job and its id");
+      same(await forgetBoth(0), [true, true], "with their own times");
+    },
+  },
+  {
     name: "commit: an ack can count its job as a cancelled member",
     needs: ["full"],
     async run({ queue }) {

@@ -290,7 +290,7 @@ begin
   ${DELIVER}
 end $$;
 
--- Deletes a job that is done, and ends the window of its id. Returns false if there is none.
+-- Deletes a job that was done by doneAt, and ends the window of its id. Returns false if there is none.
 create or replace function eddy.forget(_name text, _args jsonb, out reply text)
 language plpgsql ${PLANS} as $$
 declare
@@ -299,7 +299,8 @@ declare
   _id text := _args->>'id';
 begin
   update eddy.jobs set due_at = 0
-  where place = any (array(select place from eddy.with_id(_queue.n, _id))) and eddy.state_of(jobs, _now) = 'done';
+  where place = any (array(select place from eddy.with_id(_queue.n, _id))) and eddy.state_of(jobs, _now) = 'done'
+    and (ended_at > (_args->>'doneAt')::bigint) is not true;
   reply := to_json(found);
   if not found then return; end if;
   delete from eddy.seen where ctid = any (array(select ctid from eddy.seen
@@ -313,8 +314,8 @@ create or replace function eddy.forget_all(_name text, _args jsonb, out reply te
 language plpgsql ${PLANS} as $$
 begin
   select json_agg(was_kept order by at) into reply from (
-    select at, eddy.forget(_name, jsonb_build_object('id', id, 'isWithin', true))::boolean as was_kept
-    from jsonb_array_elements_text(_args->'ids') with ordinality ids (id, at) order by id, at) forgotten;
+    select at, eddy.forget(_name, job || '{"isWithin": true}')::boolean as was_kept
+    from jsonb_array_elements(_args->'jobs') with ordinality listed (job, at) order by job->>'id', at) forgotten;
   if reply like '%true%' and not _args ? 'isWithin' then
     perform eddy.trim_kept((eddy.queue(_name)).n, null, eddy.clock());
   end if;

@@ -39,15 +39,19 @@ return {'ok'}
 `,
 );
 
-/** Deletes jobs that are kept as done. Arguments: generation; the ids. Reply: `ok`, and 1 or 0 for each. */
+/**
+ * Deletes jobs that are kept as done. Arguments: generation; each id, with the latest time at which its job
+ * may have been done. Reply: `ok`, and 1 or 0 for each.
+ */
 export const FORGET = script(
   [],
   lua`
 local reply = {'ok'}
 for id in arg do
   local keys = {PREFIX .. 'done:' .. id, PREFIX .. 'ended:' .. id}
-  local exists = call('EXISTS', keys[1])
-  if exists == 1 then
+  local done_at, done = tonumber(arg()), call('GET', keys[1])
+  local is_meant = done and leading_number(done) <= done_at
+  if is_meant then
     if (tonumber((try('GET', id_key(state, id)))) or 1) < 1 then
       add_pair(keys, id_key(state, id), holder_key(state, id))
     end
@@ -55,7 +59,7 @@ for id in arg do
     -- Readers skip an entry that stays behind.
     write({'ZREM', DONE, id})
   end
-  reply[#reply + 1] = exists
+  reply[#reply + 1] = is_meant and 1 or 0
 end
 return reply
 `,

@@ -12,7 +12,7 @@ import {
   OBJECT_BROKER,
 } from "../../../../adapters/sqlite/connection/durable_object_driver.ts";
 import type { OutboxBatch } from "../../../../adapters/sqlite/enqueue/outbox.ts";
-import type { BrokerLimits, NewJob, QueueSettings } from "../../../../src/broker.ts";
+import type { BrokerLimits, FullQueue, NewJob, QueueSettings } from "../../../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../../../src/errors.ts";
 
 /** The verbs that an object accepts. It does not offer the watch of a whole queue. */
@@ -27,6 +27,9 @@ export const NEWER_VERBS = {
   replacesDone: "enqueue",
   cancelsAll: "cancel",
 } as const;
+
+/** The arguments of one `forget`. The verb `forgetMany` has a list of them. */
+export type Forgotten = Parameters<FullQueue["forget"]>;
 
 export interface CallDepth {
   /** The call's level of nesting, if an object makes it. See shared/events.ts. */

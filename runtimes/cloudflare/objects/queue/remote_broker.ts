@@ -22,7 +22,14 @@ import type {
 import { type Diagnostics, isScratchName } from "../../../../src/diagnostics.ts";
 import type { ObjectNamespace } from "../../types.ts";
 import { type ObjectEvents, objectContext } from "../shared/events.ts";
-import { OBJECT_VERBS, type ObjectCall, objectLimits, type QueueObjectStub, replyTo } from "./protocol.ts";
+import {
+  type Forgotten,
+  OBJECT_VERBS,
+  type ObjectCall,
+  objectLimits,
+  type QueueObjectStub,
+  replyTo,
+} from "./protocol.ts";
 import { remoteWatchJob, WATCH_MS, type WatchSocket } from "./watch.ts";
 
 /** The most bytes of bodies that one claim returns. A response of an object may have 32 MB. */
@@ -142,16 +149,17 @@ function objectQueue(
     peeksSignals: true,
     memo: undefined as string | undefined,
   };
+  // An object that still has the code of the previous release knows only the verb for one job.
+  const forgetTogether = joinCalls(remote.limits.maxBatch, async (jobs: readonly Forgotten[]) =>
+    jobs.length > 1
+      ? ((await call("forgetMany", [...jobs])) as boolean[])
+      : [await remote.forget(...(jobs[0] as Forgotten))],
+  );
   return wrapQueue(remote, () => ({
     open: async () => {
       remote.memo = (await call("open", [])) as string | undefined;
     },
-    // An object that still has the code of the previous release knows only the verb for one job.
-    forget: joinCalls(remote.limits.maxBatch, async (ids: readonly string[]) =>
-      ids.length > 1
-        ? ((await call("forgetMany", [...ids])) as boolean[])
-        : [await remote.forget(ids[0] as string)],
-    ),
+    forget: (...job) => forgetTogether(job),
     claim: (request) => remote.claim(sendable(request)),
     settle: (settle) => remote.settle(settle.map(slim)),
     exchange: ({ settle, claim, ...others }) =>

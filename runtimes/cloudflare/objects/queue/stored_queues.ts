@@ -33,6 +33,7 @@ import { logDropped } from "../../../../src/worker/follow_up_ids.ts";
 import type { AlarmStorage } from "../../types.ts";
 import { JoiningConnection } from "./joining_connection.ts";
 import {
+  type Forgotten,
   NEWER_VERBS,
   OBJECT_VERBS,
   type ObjectAnswer,
@@ -107,8 +108,10 @@ export class ObjectQueues {
           "Cannot call the queue's Durable Object: its verb is unknown; deploy the same version of Eddy everywhere",
         );
       const queue = await this.#open(call.queue, call.settings);
-      if (call.verb === "forgetMany")
-        return { ok: true, value: await Promise.all(call.args.map((id) => queue.forget?.(id as string))) };
+      if (call.verb === "forgetMany") {
+        const jobs = call.args as readonly Forgotten[];
+        return { ok: true, value: await Promise.all(jobs.map((job) => queue.forget?.(...job))) };
+      }
       if (verb === "watchJob")
         return { ok: true, value: await serveWatch(queue, this.#sockets, call.args as WatchArguments) };
       const value = await (queue[verb] as (...args: unknown[]) => Promise<unknown>).apply(queue, [
