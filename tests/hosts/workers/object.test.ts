@@ -53,14 +53,15 @@ async function until(what: string, found: (all: readonly Noted[]) => boolean, ms
   }
 }
 
+/** A read fails if the object ends during it, or is busy for a fifth of the queue's short lease. */
 async function sizes(queue: string): Promise<Record<string, number>> {
-  let response = await workerd.fetch("/v1/queues", { headers: HEADERS });
-  // The object may have ended during the request.
-  while (response.status === 503) response = await workerd.fetch("/v1/queues", { headers: HEADERS });
-  const { queues } = (await response.json()) as {
-    queues: { queue: string; sizes: Record<string, number> }[];
-  };
-  return queues.find((one) => one.queue === queue)!.sizes;
+  for (const deadline = performance.now() + 30_000; ; await Bun.sleep(20)) {
+    const answer = await (await workerd.fetch("/v1/queues", { headers: HEADERS })).json();
+    const report = answer.queues?.find((one) => one.queue === queue);
+    if (report?.sizes) return report.sizes;
+    if (performance.now() > deadline)
+      throw new Error(`Queue ${queue} was not read: ${JSON.stringify(answer)}`);
+  }
 }
 
 async function untilEmpty(queue: string): Promise<void> {
