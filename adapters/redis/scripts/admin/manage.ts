@@ -40,8 +40,8 @@ return {'ok'}
 );
 
 /**
- * Deletes jobs that are kept as done. Arguments: generation; each id, with the latest time at which its job
- * may have been done. Reply: `ok`, and 1 or 0 for each.
+ * Deletes jobs that are kept as done. Arguments: generation; pairs of an id and a time. A job that finished
+ * after that time stays. Reply: `ok`, and 1 or 0 for each.
  */
 export const FORGET = script(
   [],

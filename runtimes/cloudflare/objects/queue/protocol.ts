@@ -29,7 +29,7 @@ export const NEWER_VERBS = {
 } as const;
 
 /** The arguments of one `forget`. The verb `forgetMany` has a list of them. */
-export type Forgotten = Parameters<FullQueue["forget"]>;
+export type ForgetArguments = Parameters<FullQueue["forget"]>;
 
 export interface CallDepth {
   /** The call's level of nesting, if an object makes it. See shared/events.ts. */

@@ -23,7 +23,7 @@ import { type Diagnostics, isScratchName } from "../../../../src/diagnostics.ts"
 import type { ObjectNamespace } from "../../types.ts";
 import { type ObjectEvents, objectContext } from "../shared/events.ts";
 import {
-  type Forgotten,
+  type ForgetArguments,
   OBJECT_VERBS,
   type ObjectCall,
   objectLimits,
@@ -150,10 +150,10 @@ function objectQueue(
     memo: undefined as string | undefined,
   };
   // An object that still has the code of the previous release knows only the verb for one job.
-  const forgetTogether = joinCalls(remote.limits.maxBatch, async (jobs: readonly Forgotten[]) =>
+  const forgetTogether = joinCalls(remote.limits.maxBatch, async (jobs: readonly ForgetArguments[]) =>
     jobs.length > 1
       ? ((await call("forgetMany", [...jobs])) as boolean[])
-      : [await remote.forget(...(jobs[0] as Forgotten))],
+      : [await remote.forget(...(jobs[0] as ForgetArguments))],
   );
   return wrapQueue(remote, () => ({
     open: async () => {

@@ -33,7 +33,7 @@ import { logDropped } from "../../../../src/worker/follow_up_ids.ts";
 import type { AlarmStorage } from "../../types.ts";
 import { JoiningConnection } from "./joining_connection.ts";
 import {
-  type Forgotten,
+  type ForgetArguments,
   NEWER_VERBS,
   OBJECT_VERBS,
   type ObjectAnswer,
@@ -109,7 +109,7 @@ export class ObjectQueues {
         );
       const queue = await this.#open(call.queue, call.settings);
       if (call.verb === "forgetMany") {
-        const jobs = call.args as readonly Forgotten[];
+        const jobs = call.args as readonly ForgetArguments[];
         return { ok: true, value: await Promise.all(jobs.map((job) => queue.forget?.(...job))) };
       }
       if (verb === "watchJob")
