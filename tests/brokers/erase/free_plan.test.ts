@@ -22,9 +22,11 @@ const WAYS = {
     let cuts = 0;
     return async () => {
       await workerd.setRules({ requests: 1 + ((cuts++ * 7) % 30) });
-      await workerd.fetch("/erase/north");
+      const response = await workerd.fetch("/erase/north");
+      const result = response.ok ? await response.json() : { isIncomplete: true };
       await workerd.setRules({ requests: 50 });
-      return erase("north");
+      // The last page needs few requests. If it has got through, another call would begin a new erase.
+      return result.isIncomplete ? erase("north") : result;
     };
   },
 };

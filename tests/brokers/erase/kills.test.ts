@@ -47,7 +47,6 @@ function dyingNats(host, nth: number, die: () => void) {
 
 test.each([
   ["SQLite", dyingBroker, sized(40, 1)],
-  // The other customer's schedule adds results for each repeat to read. A smaller stride never catches up.
   ["NATS", dyingNats, sized(100, 11)],
   ...sized(
     [],
@@ -62,6 +61,8 @@ test.each([
     await using host = await startOn(name);
     let kills = 0;
     await prove(host, async () => {
+      // Each repeat reads the other customer's results. On a slow machine, they would outgrow the stride.
+      await host.pauseSchedule("south");
       for (let nth = stride; ; nth += stride) {
         const death = Promise.withResolvers();
         const broker = connect(host, nth, () => death.resolve({ isIncomplete: true }));

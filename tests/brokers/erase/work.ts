@@ -215,6 +215,7 @@ export function actionsOf(shop) {
       await waitUntil("the handlers are aborted", () => ![...shop.abortable].some((one) => one.key === key));
       shop.released.add(key);
     },
+    pauseSchedule: (key) => shop.jobs.schedules.pause(shop.mails, `${key}-often`),
     ended: async () => shop.ended,
     erase: (key) => shop.jobs.erase({ key }),
     settings: async () => {
