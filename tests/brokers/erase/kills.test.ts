@@ -62,14 +62,14 @@ test.each([
     let kills = 0;
     await prove(host, async () => {
       // Each repeat reads the other customer's results. On a slow machine, they would outgrow the stride.
-      await host.pauseSchedule("south");
+      await host.pauseRepeats("south");
       for (let nth = stride; ; nth += stride) {
         const death = Promise.withResolvers();
         const broker = connect(host, nth, () => death.resolve({ isIncomplete: true }));
         const jobs = createJobs({ ...createShop().options, broker: () => broker });
         const { isIncomplete } = await Promise.race([jobs.erase({ key: "north" }), death.promise]);
         broker.close().catch(() => {});
-        if (!isIncomplete) return;
+        if (!isIncomplete) return host.resumeChain("south");
         kills += 1;
       }
     });

@@ -215,7 +215,12 @@ export function actionsOf(shop) {
       await waitUntil("the handlers are aborted", () => ![...shop.abortable].some((one) => one.key === key));
       shop.released.add(key);
     },
-    pauseSchedule: (key) => shop.jobs.schedules.pause(shop.mails, `${key}-often`),
+    /** Pauses the work that keeps adding results: the schedule and the chain. */
+    async pauseRepeats(key) {
+      await shop.jobs.schedules.pause(shop.mails, `${key}-often`);
+      await shop.jobs.pauseKey(shop.tasks, key);
+    },
+    resumeChain: (key) => shop.jobs.resumeKey(shop.tasks, key),
     ended: async () => shop.ended,
     erase: (key) => shop.jobs.erase({ key }),
     settings: async () => {
