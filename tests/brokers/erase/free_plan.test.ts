@@ -25,7 +25,7 @@ const WAYS = {
       const response = await workerd.fetch("/erase/north");
       const result = response.ok ? await response.json() : { isIncomplete: true };
       await workerd.setRules({ requests: 50 });
-      // The last page needs few requests. If it has got through, another call would begin a new erase.
+      // Even a short invocation can finish the erase. Another call would then start it again.
       return result.isIncomplete ? erase("north") : result;
     };
   },

@@ -61,7 +61,7 @@ test.each([
     await using host = await startOn(name);
     let kills = 0;
     await prove(host, async () => {
-      // Each repeat reads the other customer's results. On a slow machine, they would outgrow the stride.
+      // An erase reads the other customer's results too. If they kept growing, no repeat might reach the end.
       await host.pauseRepeats("south");
       for (let nth = stride; ; nth += stride) {
         const death = Promise.withResolvers();
