@@ -28,6 +28,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   full: ["brokers/full"],
   "nats-keys": ["brokers/nats/keys", "brokers/nats/programs"],
   nats: ["brokers/nats"],
+  erase: ["brokers/erase"],
   brokers: ["brokers"],
   alerts: ["surfaces/monitoring/drain_alerts_live.test.ts"],
   surfaces: ["surfaces"],
