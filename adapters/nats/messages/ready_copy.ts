@@ -109,7 +109,8 @@ export async function discardDead(
     { stream: names.jobs, subject, payload: "", headers },
   ]);
   const [ack] = acks;
-  if (ack === undefined) return (await api.remove(names.dead, [stored.sequence])) > 0 ? "first" : "repeated";
+  if (ack === undefined)
+    return (await removeMessage(api, names.dead, stored.sequence)) ? "first" : "repeated";
   const earlier = ack.duplicate ? await getMessage(api, names.jobs, { seq: ack.sequence }) : undefined;
   await removeMessage(api, names.dead, stored.sequence);
   if (!ack.duplicate) return "first";

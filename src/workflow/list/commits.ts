@@ -6,16 +6,16 @@
  */
 import { type Delivery, isFullBroker, PARENT_HEADER, supports, type Verdict } from "../../broker.ts";
 import { LISTED_HEADER, TAGS_HEADER } from "../../define/checked.ts";
-import { entryOf, firstPlace, placeAt, recordNamesOf, recordsOf } from "../../job/list/entries.ts";
+import { entryOf, facetsOf, firstPlace, placeAt, recordNamesOf, recordsOf } from "../../job/list/entries.ts";
 import { ACTS_ON, hasEnded } from "../../job/list/types.ts";
-import type { Write } from "../../job/pages.ts";
+import { FIRST_SWEEP_MS, type Write } from "../../job/pages.ts";
 import type { JobContext } from "../../job/running/job_context.ts";
 import { changeSaved, readSaved } from "../../job/saved.ts";
 import type { Listing } from "../../job/saved_run.ts";
 import type { Status } from "../../job/status.ts";
 import { causeIn } from "../../root_cause.ts";
 import { ignoreRejection } from "../../util/async.ts";
-import { dailyCheck, MINUTE_MS, sweepAt } from "./due.ts";
+import { checkAt, checkRecord, dailyCheck, MINUTE_MS, sweepAt } from "./due.ts";
 import type { RunSummary } from "./summary.ts";
 
 /** The states that producers and controls list a run under. */
@@ -70,7 +70,13 @@ export function relisted(
     ...to.filter(({ name, value }) => !isKnown || value !== "" || !stored.includes(name)),
     ...had.filter((name) => !to.some((record) => record.name === name)).map(deletion),
   ];
-  const needsCheck = PARENT_HEADER in delivery.headers || !supports(context.broker, "atomic");
+  const isAtomic = supports(context.broker, "atomic");
+  if (place !== before.place && !isAtomic) {
+    // The caller of the restart may still be adding its pointer at the old place.
+    const check = checkAt(before.place, [facetsOf({ state: "ready" }) + before.place]);
+    writes.push(checkRecord(before.place, check, FIRST_SWEEP_MS));
+  }
+  const needsCheck = PARENT_HEADER in delivery.headers || !isAtomic;
   const sweep = keep && sweepAt(now, now, keep.most < 1_000 ? MINUTE_MS : undefined);
   for (const due of [sweep, needsCheck && dailyCheck(now, now)])
     if (due && isTimeToAsk(context, due.name, now)) writes.push(due);

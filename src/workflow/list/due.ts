@@ -18,7 +18,7 @@ export interface ListCheck {
   readonly kind?: "unfinished" | "failed" | "done";
   /**
    * Only runs that can be gone without notice. A broker deletes a child with its parent. And without
-   * `atomic`, a failed enqueue can leave the entry of a run that never begins.
+   * `atomic`, an entry that a caller wrote last may have no run, as after a failed enqueue.
    */
   readonly onlyUnsure?: true;
   /** Records to delete if there is no entry. Without `atomic`, a late write or a crash can leave pointers. */
@@ -28,6 +28,16 @@ export interface ListCheck {
 }
 
 export const UNSURE_RUNS_CHECK: ListCheck = { kind: "unfinished", onlyUnsure: true };
+
+/** Returns the check of one place. */
+export function checkAt(place: string, strays: readonly string[]): ListCheck {
+  return { after: place.slice(0, -1), before: `${place}0`, strays };
+}
+
+/** @param id tells this check from all others. */
+export function checkRecord(id: string, check: ListCheck, dueInMs: number): Omit<RecordWrite, "ifVersion"> {
+  return { name: `${LIST_DUE_PREFIX}-${id}`, version: "1", value: JSON.stringify(check), dueInMs };
+}
 
 /** Returns the record for a sweep of the oldest runs, at the end of the period that includes `at`. */
 export function sweepAt(at: number, now: number, periodMs = HOUR_MS): Omit<RecordWrite, "ifVersion"> {

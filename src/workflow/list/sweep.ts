@@ -75,8 +75,7 @@ async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
   const { after = "", before = AFTER_ALL_PLACES, kind, onlyUnsure } = check;
   const page = await send("readRecords", () => scan(queue, [], { after, before, limit: 200 }));
   const entries = page.entries.filter(
-    (entry) =>
-      (kind === undefined || kind === kindOf(entry)) && (!onlyUnsure || entry.isChild || entry.version < 1),
+    (entry) => (kind === undefined || kind === kindOf(entry)) && (!onlyUnsure || isUnsure(entry)),
   );
   const isEmpty =
     kind && !onlyUnsure && entries.length > MAX_LOOKUPS && (await hasNone(deps, JOB_STATES[kind]));
@@ -90,6 +89,11 @@ async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
   if (reach !== undefined) return replace(deps, record, { ...check, after: reach, hasFound });
   const tomorrow = onlyUnsure && hasFound ? dailyCheck(Math.max(now, dueAtInName(record)), now) : undefined;
   return replace(deps, record, undefined, tomorrow);
+}
+
+/** Workers write whole versions from 1 on. See `onlyUnsure`. */
+function isUnsure({ isChild, version }: RunEntry): boolean {
+  return isChild === true || version === 0 || !Number.isInteger(version);
 }
 
 function kindOf({ state }: RunEntry): keyof typeof JOB_STATES {
