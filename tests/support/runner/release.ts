@@ -36,6 +36,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   hosts: ["hosts"],
   races: ["explore/races"],
   chaos: ["explore", "package/bench"],
+  stored: ["upgrades/stored"],
   upgrades: ["upgrades"],
   newest: ["package/installs/newest.test.ts"],
   installs: ["package/bundlers", "package/installs"],
