@@ -29,12 +29,12 @@ export interface ListCheck {
 
 export const UNSURE_RUNS_CHECK: ListCheck = { kind: "unfinished", onlyUnsure: true };
 
-/** Returns the check of one place. */
+/** Returns a check that covers only the entry at this place. */
 export function checkAt(place: string, strays: readonly string[]): ListCheck {
   return { after: place.slice(0, -1), before: `${place}0`, strays };
 }
 
-/** @param id tells this check from all others. */
+/** Returns the record that asks for a check. Each check needs its own `id`. */
 export function checkRecord(id: string, check: ListCheck, dueInMs: number): Omit<RecordWrite, "ifVersion"> {
   return { name: `${LIST_DUE_PREFIX}-${id}`, version: "1", value: JSON.stringify(check), dueInMs };
 }

@@ -91,7 +91,7 @@ async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
   return replace(deps, record, undefined, tomorrow);
 }
 
-/** Workers write whole versions from 1 on. See `onlyUnsure`. */
+/** True for a child, and for an entry that a caller wrote last. A caller's version is 0 or a fraction. */
 function isUnsure({ isChild, version }: RunEntry): boolean {
   return isChild === true || version === 0 || !Number.isInteger(version);
 }
