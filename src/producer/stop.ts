@@ -164,12 +164,14 @@ async function changeHolds(
   const { phase, id, heldUntil, searched, needed } = stop;
   const of = heldBy({ key, tag });
   const isComplete = searched >= needed;
-  // If nothing is left to hold, the holds of interrupted calls go too.
+  // If nothing is left to hold, the holds of interrupted calls go too. Those of later calls stay, because
+  // their searches would miss a job that comes free meanwhile.
   const hasEndedAll = isComplete && (since ?? until ?? (key && tag)) === undefined;
-  const hold = { of, by: hasEndedAll ? undefined : id, until: phase === "hold" ? heldUntil : 0 };
+  const hold = { of, by: id, until: phase === "hold" ? heldUntil : 0 };
   const from = Number(stop.place);
   const to = from + Math.ceil(platform.limits.requests / REQUESTS_PER_HOLD);
-  const change = (some: readonly FullTarget[]) => Promise.all(some.map((target) => setHold(target, hold)));
+  const change = (some: readonly FullTarget[]) =>
+    Promise.all(some.map((target) => setHold(target, hold, hasEndedAll ? heldUntil : 0)));
   // The last queue's hold has the cursor, so it is released last.
   // Otherwise an interrupted stop loses its place.
   const lastAt = phase === "release" ? Math.min(to, targets.length - 1) : to;

@@ -16,12 +16,14 @@ export const HOLD_MS = 300_000;
 export const CHILDREN_HOLD_MS = 86_400_000;
 
 /**
- * Adds a hold, or replaces its end. An end in the past releases it. Without `by`, it replaces the holds of
- * all callers.
+ * Adds a hold, or replaces its end. An end in the past releases it.
+ *
+ * @param othersUntil Other callers' holds of the same jobs are replaced too, if they end by this time.
  */
-export async function setHold({ queue, platform }: FullTarget, hold: Hold): Promise<void> {
+export async function setHold({ queue, platform }: FullTarget, hold: Hold, othersUntil = 0): Promise<void> {
   await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
-    const isReplaced = ({ of, by }: Hold): boolean => of === hold.of && by === (hold.by ?? by);
+    const isReplaced = ({ of, by, until }: Hold): boolean =>
+      of === hold.of && (by === hold.by || until <= othersUntil);
     const { holds } = pauses;
     pauses.holds = [...holds.filter((one) => !isReplaced(one)), { ...holds.find(isReplaced), ...hold }];
   });
