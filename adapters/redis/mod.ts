@@ -6,7 +6,7 @@
  * keeps such keys together. With `redis+cluster://`, keys begin with `{eddy}:{emails}:`, which keeps all
  * queues together.
  *
- * - `queue` (hash): `generation`, a random mark that is lost with the data; `place`, a counter; `paused`;
+ * - `queue` (hash): `generation`, a unique mark that is lost with the data; `place`, a counter; `paused`;
  *   `memo`; `largest`, the size of the largest record so far; `passed:1` and `passed:2`, how often normal and
  *   low jobs were passed over; `cancelled`, the cancelled jobs of current leases; `rules`, `held` and
  *   `recent`, for the limits; `marked`, set once a job had a key; `format` (see `format/version.ts`);

@@ -233,7 +233,7 @@ local function settle_each(id, open, records, verdicts)
   end
   if #slots > 0 or has_stopped then free_slots(id, slots, open) end
   if #finished > 0 then keep_all(finished) end
-  add_follow_ups(follow_ups, id)
+  add_follow_ups(follow_ups)
   commit()
   local surplus = #finished > 0 and call('ZCARD', DONE) - finished[#finished].keep.most or 0
   if surplus > 0 then drop_done(surplus) end

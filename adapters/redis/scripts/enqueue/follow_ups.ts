@@ -55,7 +55,7 @@ local function save_groups(groups)
 end
 
 -- Adds the follow-ups of a lease's verdicts, many at once. Leaves out those whose group has unfinished jobs.
-local function add_follow_ups(follow_ups, lease)
+local function add_follow_ups(follow_ups)
   local batches, by_name, groups, writes = {}, {}, {}, {names = {}, texts = {}, times = {}}
   for _, follow_up in ipairs(follow_ups) do
     -- Only a dead letter gets here with a queue that cannot be reached.
@@ -80,7 +80,7 @@ local function add_follow_ups(follow_ups, lease)
     end
   end
   for _, batch in ipairs(batches) do
-    local digits = add_to(batch.q, batch.jobs, batch.window, lease, batch.stand_ins)
+    local digits = add_to(batch.q, batch.jobs, batch.window, batch.stand_ins)
     for i = 1, #digits do
       local digit, record = string.sub(digits, i, i), batch.jobs[2 * i]
       note_new(batch.q, record, digit == '0')

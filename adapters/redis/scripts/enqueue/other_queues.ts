@@ -35,9 +35,9 @@ local function reach(name)
   return q
 end
 
--- Does what add does, and wakes the queue's workers. The name makes the generation of a new queue unique.
-local function add_to(q, jobs, window, name, stand_ins)
-  create(q, whole(now()) .. ':' .. name)
+-- Does what add does, and wakes the queue's workers.
+local function add_to(q, jobs, window, stand_ins)
+  create(q)
   local digits = add(q, jobs, window, true, stand_ins)
   if q == state then
     state.news = true

@@ -77,7 +77,7 @@ local function send_first_entry()
     quota.left = quota.left - math.max(10, #follow_ups)
     on_undo(forget_events)
     pop(PREFIX .. 'outbox', 1, entry)
-    add_follow_ups(follow_ups, 'outbox')
+    add_follow_ups(follow_ups)
   end
   if following then return end
   on_commit({'HDEL', QUEUE, 'outbox'})

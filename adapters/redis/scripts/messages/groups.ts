@@ -68,7 +68,7 @@ local function open_group(q, text)
   -- A producer may lack the rights for that queue. The job is added all the same, but cannot be found before.
   local target = reach(group.target)
   if not target then return end
-  create(target, whole(now()) .. ':' .. id)
+  create(target)
   mark_grouped(target)
   zadd(target.prefix .. 'pending', {0, group.entry})
 end
@@ -142,7 +142,7 @@ local function complete_group(group)
   local stand_in = string.match(json, '^{"standIn":"([^"]+)') or ''
   local at = header_at(record, '${AFTER_HEADER}')
   record = string.sub(record, 1, at - 1) .. join(group.counts, ',') .. string.sub(record, at)
-  note_new(target, record, add_to(target, {group.when, record}, group.window, group.id, {stand_in}) == '0')
+  note_new(target, record, add_to(target, {group.when, record}, group.window, {stand_in}) == '0')
   if not membership_of(record) then note_event(group.outer, 'done') end
   forget_group(group)
 end

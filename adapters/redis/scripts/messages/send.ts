@@ -54,7 +54,7 @@ end
 /** The part that stores them. Needs `reach`. */
 export const POSTING = lua`
 local function post(q, batch)
-  create(q, whole(now()) .. ':messages')
+  create(q)
   mark_related(q)
   in_parts(function(command)
     local key, count = command[2], #command - 2
