@@ -64,7 +64,7 @@ export async function recordFailure(
 function slowQueues({ state, queueEvents }: WorkerLoop): SlowQueues {
   const limited = state.queues.filter(isRateLimited).map(({ name }) => name);
   return queueEvents.flatMap(({ queue, counters: { started, abandoned, emptyClaims } }) => {
-    // The last claim alone would hide a rate if it was full, because such a claim need not give a due time.
+    // A full claim may give no due time, so the last claim alone could hide a rate.
     const hadRoom = emptyClaims > 0 || limited.includes(queue);
     return abandoned > 0 || (started > 0 && !hadRoom) ? [[queue, abandoned] as const] : [];
   });
