@@ -171,7 +171,7 @@ async function changeHolds(
   const from = Number(stop.place);
   const to = from + Math.ceil(platform.limits.requests / REQUESTS_PER_HOLD);
   const change = (some: readonly FullTarget[]) =>
-    Promise.all(some.map((target) => setHold(target, hold, hasEndedAll ? heldUntil : 0)));
+    Promise.all(some.map((target) => setHold(target, hold, hasEndedAll)));
   // The last queue's hold has the cursor, so it is released last.
   // Otherwise an interrupted stop loses its place.
   const lastAt = phase === "release" ? Math.min(to, targets.length - 1) : to;

@@ -18,14 +18,19 @@ export const CHILDREN_HOLD_MS = 86_400_000;
 /**
  * Adds a hold, or replaces its end. An end in the past releases it.
  *
- * @param othersUntil Other callers' holds of the same jobs are replaced too, if they end by this time.
+ * @param endsEarlier Also releases the holds of the same jobs that were added before it. The record's order
+ *   decides, because the callers' clocks may disagree.
  */
-export async function setHold({ queue, platform }: FullTarget, hold: Hold, othersUntil = 0): Promise<void> {
+export async function setHold(
+  { queue, platform }: FullTarget,
+  hold: Hold,
+  endsEarlier = false,
+): Promise<void> {
   await changePauses({ queue, platform, send: (_, call) => call() }, (pauses) => {
-    const isReplaced = ({ of, by, until }: Hold): boolean =>
-      of === hold.of && (by === hold.by || until <= othersUntil);
     const { holds } = pauses;
-    pauses.holds = [...holds.filter((one) => !isReplaced(one)), { ...holds.find(isReplaced), ...hold }];
+    const own = holds.findIndex(({ of, by }) => of === hold.of && by === hold.by);
+    const all = own < 0 ? [...holds, hold] : holds.with(own, { ...holds[own], ...hold });
+    pauses.holds = all.filter(({ of }, at) => !(endsEarlier && of === hold.of && at < own));
   });
 }
 

@@ -49,6 +49,7 @@ export interface Pauses {
   /** The end of each key's pause. */
   readonly ends: Map<string, number>;
   blockers: Blocker[];
+  /** In the order in which they were added. */
   holds: readonly Hold[];
 }
 
